@@ -1,11 +1,11 @@
-//! What an event records beyond its intent. Apply stores it as JSON and never reads it, so a new fact needs no format level.
+//! What an event records beyond its intent. Apply stores it as JSON and never reads it, so a new fact needs a format level only if searches rely on it.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{Digest, Envelope, Intent, Text, sentences};
+use crate::{Digest, Envelope, Intent, Text, VERSION_CREDENTIAL, VERSION_FACTS, sentences};
 
 /// A reader ignores the fields that it does not know. Existing ones never change their meaning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,9 +28,15 @@ pub struct Facts {
     /// In a mirror, for a change that was recorded late: the earliest and the latest time at which the source can have made it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_time: Option<(crate::Time, crate::Time)>,
+    /// The id of the certificate or token that authenticated the request, as Kubernetes' audit log has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credential: Option<Text>,
 }
 
 impl Facts {
+    /// A longer id of a credential is not recorded.
+    pub const MAX_CREDENTIAL_BYTES: usize = 256;
+
     /// `source_time`, where a time in whole seconds stands for all of its second, because Kubernetes drops the fraction.
     pub fn source_period(&self) -> Option<(crate::Time, crate::Time)> {
         let (earliest, latest) = self.source_time?;
@@ -82,6 +88,21 @@ impl StoredFacts {
             .and_then(|json| serde_json::from_str(json).ok())
             .unwrap_or_default()
     }
+
+    /// Without the facts that a log of this level must not have.
+    #[must_use]
+    pub fn for_level(self, level: u32) -> Self {
+        if level >= VERSION_CREDENTIAL {
+            return self;
+        }
+        if level < VERSION_FACTS {
+            return Self::default();
+        }
+        Self::from(Facts {
+            credential: None,
+            ..self.read()
+        })
+    }
 }
 
 impl From<Facts> for StoredFacts {
@@ -128,6 +149,22 @@ impl Envelope {
 mod tests {
     use super::*;
     use crate::{Cause, decode, encode};
+
+    #[test]
+    fn a_fact_is_not_written_below_its_level() {
+        let facts = StoredFacts::from(Facts {
+            command: Some("kubectl apply".into()),
+            credential: Some("JTI=7".into()),
+            ..Facts::default()
+        });
+        for (level, expected) in [
+            (7, "{}"),
+            (9, r#"{"command":"kubectl apply"}"#),
+            (10, r#"{"command":"kubectl apply","credential":"JTI=7"}"#),
+        ] {
+            assert_eq!(format!("{:?}", facts.clone().for_level(level)), expected);
+        }
+    }
 
     #[test]
     fn unknown_facts_keep_their_bytes_and_none_take_no_space() {

@@ -1,7 +1,7 @@
 //! Who accessed something, and which rights a user has.
 
 use crate::open_enum::open_enum;
-use crate::{Change, Key, LogEvent, Unseen};
+use crate::{Change, Coverage, Key, LogEvent, Unseen};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,13 +19,14 @@ open_enum! {
 }
 
 impl AccessVerb {
-    /// The verbs of a search for all accesses. `denied` must be named.
-    pub const SEARCHED: [Self; 5] = [
+    /// The verbs of a search for all accesses.
+    pub const SEARCHED: [Self; 6] = [
         Self::Read,
         Self::Exec,
         Self::Attach,
         Self::Portforward,
         Self::Issue,
+        Self::Denied,
     ];
 }
 
@@ -45,6 +46,38 @@ pub struct AccessRecord {
     pub last: String,
     /// The server that recorded it.
     pub server: String,
+    /// Present for a refusal, from format level 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<Refusal>,
+}
+
+open_enum! {
+    /// The stage that refused a request. `handler` stands for a route's own checks.
+    RefusedBy {
+        Authentication = "authentication",
+        Impersonation = "impersonation",
+        Authorization = "authorization",
+        Admission = "admission",
+        Handler = "handler",
+    }
+}
+
+/// What a refused request asked for, whether or not that exists. It is also the stored form.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Refusal {
+    /// The response's status code.
+    pub code: u16,
+    /// The stage.
+    pub by: RefusedBy,
+    /// The request's verb, such as `list`.
+    pub verb: String,
+    /// Such as `apps/deployments`. Empty for a path that is no resource.
+    pub resource: String,
+    /// Such as `exec`, or empty.
+    pub subresource: String,
+    /// Empty for the cluster's scope.
+    pub namespace: String,
 }
 
 /// A user's rights at a moment.
@@ -65,6 +98,12 @@ pub struct Rights {
     /// The newest tokens and certificates that the user has issued up to the moment. They outlast the user's own rights.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub issued: Vec<Change>,
+    /// What was searched. Absent before 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
+    /// What the answer could not see.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<Unseen>,
 }
 
 /// Who revoked a certificate, and when.
@@ -93,6 +132,12 @@ pub struct Holders {
     pub items: Vec<Holding>,
     /// What the answer leaves out.
     pub unseen: Vec<Unseen>,
+    /// What was searched. Absent before 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
+    /// For people: the right names a resource or a subresource that is not known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// One subject's unbroken time with the role or the right, through one binding or certificate.
@@ -109,7 +154,7 @@ pub struct Holding {
     pub role: Option<Key>,
     /// The certificate that puts the user into a group that holds it, for people.
     pub certificate: Option<String>,
-    /// The event that gave it. Null if that has been pruned.
+    /// The event that gave it. Null if that has been pruned, or came before a mirror or an import.
     pub granted: Option<LogEvent>,
     /// When it ended, in RFC 3339. Null if it lasted to the period's end.
     pub ended: Option<String>,
@@ -129,7 +174,7 @@ pub struct Grant {
     pub subject: String,
     /// What it allows, for people.
     pub rules: Vec<String>,
-    /// The event that added the subject. Null if it has been pruned.
+    /// The event that added the subject. Null if it has been pruned, or came before a mirror or an import.
     pub granted: Option<LogEvent>,
     /// The last change of the role's rules, if it came later.
     pub rules_changed: Option<LogEvent>,

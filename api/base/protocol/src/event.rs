@@ -71,6 +71,9 @@ pub struct Actor {
     /// The `host:port` that a user's request came from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
+    /// The id of the certificate or token that authenticated a user's request, from format level 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credential: Option<String>,
     /// The user who acted as this user. Null without impersonation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impersonator: Option<Option<String>>,

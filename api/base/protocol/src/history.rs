@@ -59,6 +59,19 @@ pub struct Change {
     /// Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub managed: Option<crate::ManagedBy>,
+    /// In a search, for a RoleBinding or a ClusterRoleBinding: what it grants after the change, or granted before its removal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub binding: Option<BindingSummary>,
+}
+
+/// The role and the subjects of a binding.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BindingSummary {
+    /// Such as `ClusterRole/edit`.
+    pub role: String,
+    /// Such as `User/ann` and `ServiceAccount/shop/operator`.
+    pub subjects: Vec<String>,
 }
 
 /// An install, upgrade, rollback or uninstall.
@@ -117,6 +130,9 @@ pub struct ChangePage<T = Change> {
     /// What the answer could not see. Absent before 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
+    /// On the first page: what all pages together search. Absent before 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<crate::Coverage>,
 }
 
 /// Counts of controllers' routine changes.

@@ -15,6 +15,7 @@ open_enum! {
         Pruned = "pruned",
         Unrecorded = "unrecorded",
         Unknown = "unknown",
+        Outside = "outside",
     }
 }
 

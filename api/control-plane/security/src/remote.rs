@@ -34,6 +34,8 @@ pub(crate) struct RemoteError {
     /// Where a redirect leads, as an absolute URL.
     pub location: Option<String>,
     pub message: String,
+    /// Empty unless the service answered.
+    pub body: Bytes,
 }
 
 impl RemoteError {
@@ -53,7 +55,7 @@ impl Source {
     fn read(&self) -> Result<Vec<u8>, String> {
         match self {
             Self::Data(data) => Ok(data.clone()),
-            Self::File(path) => std::fs::read(path)
+            Self::File(path) => text_file::read(path)
                 .map_err(|error| format!("failed to read {}: {error}", path.display())),
         }
     }
@@ -237,15 +239,16 @@ impl Remote {
             self.client().send(request, max_bytes).await
         };
         let answer = tokio::time::timeout(timeout, exchange).await;
-        let mut location = None;
+        let (mut location, mut body) = (None, Bytes::new());
         let (status, why) = match answer {
             Ok(Ok(response)) if response.status().is_success() => return Ok(response.into_body()),
             Ok(Ok(response)) => {
                 location = self.redirect(&response);
-                let (status, body) = (response.status(), https::quote(response.body()));
+                let status = response.status();
+                body = response.into_body();
                 (
                     Some(status.as_u16()),
-                    format!("the service answered {status}: {body}"),
+                    format!("the service answered {status}: {}", https::quote(&body)),
                 )
             }
             Ok(Err(why)) => (None, why),
@@ -258,6 +261,7 @@ impl Remote {
             status,
             location,
             message,
+            body,
         })
     }
 

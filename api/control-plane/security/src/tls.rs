@@ -48,7 +48,7 @@ pub struct Identity {
 impl Identity {
     pub fn read(files: &IdentityFiles) -> Result<Self, TlsError> {
         let read = |path: &Path| {
-            std::fs::read(path).map_err(|error| TlsError::Read {
+            text_file::read(path).map_err(|error| TlsError::Read {
                 path: path.to_owned(),
                 why: error.to_string(),
             })

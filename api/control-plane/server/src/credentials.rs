@@ -191,7 +191,7 @@ fn verify(identity: &Identity) -> Result<(), rustls::Error> {
 /// None if this server is not to have it.
 fn read_ca_key(config: &Config) -> Result<Option<String>, TlsError> {
     let read = config.ca_key.as_ref().map(|path| {
-        std::fs::read_to_string(path).map_err(|error| TlsError::Read {
+        text_file::read_to_string(path).map_err(|error| TlsError::Read {
             path: path.clone(),
             why: error.to_string(),
         })

@@ -11,7 +11,7 @@ pub trait TokenAuthenticator: Send + Sync {
         &self,
         token: &str,
         audiences: &[String],
-    ) -> Result<Option<Authenticated>, String>;
+    ) -> Result<Option<Authenticated>, TokenError>;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,12 +21,29 @@ pub struct Authenticated {
     pub audiences: Vec<String>,
 }
 
+/// Why a token was not accepted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenError {
+    pub message: String,
+    /// The token's user, if its signature is valid, as it is for one that has expired or was revoked.
+    pub holder: Option<Box<User>>,
+}
+
+impl From<String> for TokenError {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            holder: None,
+        }
+    }
+}
+
 /// The first success, or else every authenticator's error.
 pub(crate) async fn authenticate(
     authenticators: &[Arc<dyn TokenAuthenticator>],
     token: &str,
     audiences: &[String],
-) -> Result<Authenticated, Vec<String>> {
+) -> Result<Authenticated, Vec<TokenError>> {
     let mut errors = Vec::new();
     for authenticator in authenticators {
         match authenticator.authenticate(token, audiences).await {

@@ -24,7 +24,7 @@ use crate::registry::read_at::Moment;
 use crate::request::headers::text;
 use crate::request::limits::{deadline, drain, read_body};
 use crate::request::request_info::{RequestInfo, ResourcePath};
-use crate::request::{Caller, OnAuthenticated, Query, RequestContext, Target};
+use crate::request::{Caller, OnAuthenticated, Query, RequestContext, Target, facts};
 use crate::request_catalog;
 use crate::response::{self, Body, Reply, errors, pretty};
 use crate::routes::{self, Routes};
@@ -156,11 +156,10 @@ impl Api {
     ) -> BoxFuture<'static, Response<Body>> {
         let mut audit_id = text(request.headers(), AUDIT_ID);
         let unauthenticated = actor(None, request.headers(), &caller);
-        let mut opened = self
+        let opened = self
             .state()
             .replica()
             .request_with_audit_id(&audit_id, unauthenticated);
-        opened.cause.facts = crate::request::facts::of(&request).into();
         if audit_id.is_empty() {
             audit_id = opened.audit_id.to_string();
         }
@@ -197,7 +196,7 @@ impl Api {
         let identity =
             authentication::identify(state, &caller, &mut parts.headers, &info, &attributes).await;
         OnAuthenticated::notify(&parts.extensions, identity.authenticated.as_ref());
-        let user = identity.user;
+        let user = &identity.user;
         let memory = self.0.memory.for_request(user.as_ref().ok());
         let annotations = Annotations::default();
         let warnings = Warnings::default();
@@ -214,6 +213,7 @@ impl Api {
                 .observe((ends_s - state.replica().now().s()) as f64);
         }
         opened.actor = actor(user.as_ref().ok(), &parts.headers, &caller);
+        opened.cause.facts = facts::of(&parts, &query, identity.authenticated.as_ref()).into();
         let catalog = state.catalogs().current();
         let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
         let observed = Observed {
@@ -221,12 +221,10 @@ impl Api {
             parts: &parts,
             info: &info,
             access: &attributes,
-            address: caller.address.ip(),
+            caller: &caller,
             audit_id: &audit_id,
             started,
-            user: identity.authenticated.as_ref(),
-            impersonated: (user.as_ref().ok()).filter(|user| user.impersonator.is_some()),
-            constraint: identity.constraint.as_deref(),
+            identity: &identity,
             annotations: &annotations,
             decision: OnceLock::new(),
             body: OnceLock::new(),
@@ -237,7 +235,7 @@ impl Api {
             let decision = past::decide_request(state, &user, &info, &attributes).await;
             let decision = observed.decision.get_or_init(|| decision);
             if !decision.is_allowed() {
-                return Err(authorization::refuse(state, &user, &attributes, decision));
+                return Err(authorization::forbidden(&user, &attributes, decision));
             }
             if let Some(why) = state.replica().refusal()
                 && !info.is_about_the_server()
@@ -307,6 +305,7 @@ impl Api {
             let deprecation = kind_of(&catalog, &info).and_then(Kind::deprecation_warning);
             if let Some(warning) = deprecation {
                 reply.warnings.insert(0, warning.to_owned());
+                observed.mark_deprecated();
             }
             if let Ok(mut warnings) = warnings.lock() {
                 reply.warnings.append(&mut warnings);

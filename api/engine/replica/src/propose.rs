@@ -62,8 +62,8 @@ impl Replica {
             expectations: draft.expectations,
             command: draft.command,
         };
-        if !proposal.cause.facts.is_empty() && self.view().level < eventstore::VERSION_FACTS {
-            proposal.cause.facts = eventstore::StoredFacts::default();
+        if !proposal.cause.facts.is_empty() {
+            proposal.cause.facts = proposal.cause.facts.for_level(self.view().level);
         }
         let mut changes = proposal.command.changes().iter();
         if changes.any(|change| change.key.resource == LEASES) {

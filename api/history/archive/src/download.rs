@@ -32,7 +32,7 @@ pub async fn serve(
         let all = eventstore::Key::new(apiserver::secrets::SECRETS, "", "");
         call.registry()
             .access_log()
-            .read(&call.request().actor, [&all], "backup, as stored");
+            .read(&call.sender(), [&all], "backup, as stored");
     }
     // All that was acknowledged before it was asked for is in the backup.
     call.replica()

@@ -99,12 +99,16 @@ pub fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         }
         _ => None,
     };
+    let facts = envelope.cause.facts.read();
     let mut item = LogEvent {
         revision: envelope.last,
         first: envelope.first,
         time: envelope.time.milli(),
         id: envelope.id.uuid.to_string(),
-        actor: actor(&viewer.author(envelope.last, &envelope.actor)),
+        actor: protocol::Actor {
+            credential: facts.credential.as_ref().map(ToString::to_string),
+            ..actor(&viewer.author(envelope.last, &envelope.actor))
+        },
         source_version,
         source_time: protocol::SourceTime::of(envelope),
         intent: name.to_owned(),
@@ -117,13 +121,7 @@ pub fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         restore: None,
         command: envelope.command_id().map(|id| protocol::ClientCommand {
             id: id.to_string(),
-            name: envelope
-                .cause
-                .facts
-                .read()
-                .command
-                .unwrap_or_default()
-                .to_string(),
+            name: facts.command.unwrap_or_default().to_string(),
         }),
     };
     if !viewer.sees_everything() {

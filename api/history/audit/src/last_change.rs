@@ -16,8 +16,26 @@ pub fn find(
     store: &Store,
     viewer: &Viewer,
     key: &Key,
-    mut to: u64,
+    to: u64,
     is_meant: &dyn Fn(&Value, &Value) -> bool,
+) -> Result<Option<Envelope>, ReadError> {
+    walk(store, viewer, key, to, &mut |_, before, after| {
+        is_meant(before, after)
+    })
+}
+
+/// Whether a mirror or an import found the object when it began, so that the event tells neither who made it nor when.
+pub(crate) fn is_baseline(event: &Envelope) -> bool {
+    event.intent == Intent::Listed { is_first: true }
+}
+
+/// Like [`find`], for a caller that collects something on the way. It ends at the event for which `visit` returns true.
+pub(crate) fn walk(
+    store: &Store,
+    viewer: &Viewer,
+    key: &Key,
+    mut to: u64,
+    visit: &mut dyn FnMut(&Envelope, &Value, &Value) -> bool,
 ) -> Result<Option<Envelope>, ReadError> {
     let (from, mut bytes) = (store.view().retention.horizon_of(&key.resource).max(1), 0);
     while bytes < MAX_BYTES && viewer.sees(key) {
@@ -37,7 +55,7 @@ pub fn find(
                 let change = store.change_objects(record)?;
                 bytes += change.after.as_ref().map_or(0, |object| object.bytes.len());
                 let (before, after) = viewer.masked_change(&change);
-                if is_meant(&before, &after) {
+                if visit(event, &before, &after) {
                     return Ok(Some(event.clone()));
                 }
             }

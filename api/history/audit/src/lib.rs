@@ -6,6 +6,7 @@ pub mod blame;
 mod certificates;
 pub mod changes;
 pub mod compare;
+mod coverage;
 pub mod effects;
 pub mod event_json;
 pub mod history;

@@ -155,7 +155,7 @@ impl Check<'_> {
             self.call
                 .registry()
                 .access_log()
-                .read(&self.call.request().actor, [&all], "plan");
+                .read(&self.call.sender(), [&all], "plan");
             if at > 0 {
                 params.extend(Moment::at(self.call.replica().store(), at)?.list(resource, None)?);
             }

@@ -3,6 +3,7 @@
 use super::certificates::{Certificate, Revocation};
 use super::changes::{Filter, all};
 use super::compare::moment_or_now;
+use super::coverage::{Question, Statement};
 use super::viewer::Viewer;
 use super::{event_json, last_change};
 use admission::rbac::{self, CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS};
@@ -10,8 +11,8 @@ use apiserver::access_log::{UserCertificate, flush};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
-use eventstore::Key;
-use protocol::{AccessVerb, Change, Grant, LogEvent, Rights};
+use eventstore::{Key, Time};
+use protocol::{AccessVerb, Change, Grant, LogEvent, RecordSort, Rights};
 use seams::Order;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -37,9 +38,10 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
         return Err(StatusError::bad_request("user is required"));
     }
     viewer.require_collection(ROLE_BINDINGS, namespace).await?;
+    let (now, mut flushed) = (call.replica().now(), BTreeSet::new());
     if viewer.sees_everything() {
         // A token's record may still wait in a server's memory.
-        flush::all(call.registry().access_log(), call.replica()).await;
+        flushed = flush::all(call.registry().access_log(), call.replica()).await;
     }
     let moment = moment_or_now(call, call.query.text("at")).await?;
     let rights = Rights {
@@ -67,6 +69,7 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
         };
         search.bindings(&user, namespace)?;
         search.issued(name)?;
+        search.state_coverage(namespace, now, flushed)?;
         if user.is_in(MASTERS) {
             search.note("The group system:masters may do everything, whatever the bindings say.");
         }
@@ -92,6 +95,28 @@ fn implied_groups(name: &str) -> Vec<String> {
 impl Search<'_> {
     fn note(&mut self, note: &str) {
         self.rights.notes.push(note.to_owned());
+    }
+
+    fn state_coverage(
+        &mut self,
+        namespace: &str,
+        now: Time,
+        flushed: BTreeSet<String>,
+    ) -> Result<(), StatusError> {
+        let at = self.moment.time()?.unwrap_or(now);
+        let mut statement = Statement::default();
+        statement.add(self.call, &Question::of_rights(namespace, Some(at), at))?;
+        if self.viewer.sees_everything() {
+            let all = vec![Key::new("", "", "")];
+            let issued = Question {
+                flushed,
+                ends_by_time_of_writing: at < now,
+                ..Question::new(all, RecordSort::Issue, None, at)
+            };
+            statement.add(self.call, &issued)?;
+        }
+        self.rights.coverage = Some(statement.finish(&mut self.rights.unseen));
+        Ok(())
     }
 
     /// Adds the certificates that had not expired and the revocations, and returns the groups of the valid certificates.
@@ -229,6 +254,7 @@ impl Search<'_> {
         );
         Ok(found
             .map_err(past_error)?
+            .filter(|event| !last_change::is_baseline(event))
             .map(|event| event_json::of_envelope(self.viewer, &event)))
     }
 }

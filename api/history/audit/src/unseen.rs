@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use apiserver::coverage::{self, Point, Question};
+use apiserver::coverage::{Point, Recording};
 use apiserver::request::RequestContext;
 use eventstore::{Key, Time, View};
 use protocol::{Unseen, UnseenReason};
@@ -54,12 +54,10 @@ pub(crate) fn for_lack_of_rights(
 /// What a mirror has not recorded of these objects.
 pub fn unrecorded(call: &RequestContext, key: &Key, range: &RangeInclusive<u64>) -> Vec<Unseen> {
     let view = &call.replica().view();
-    let question = Question {
-        objects: key,
-        changes: Some(period(call, view, range)),
-        accesses: None,
+    let Some(mirror) = Recording::of(view) else {
+        return Vec::new();
     };
-    coverage::missing(view, &question)
+    mirror.missing(key, period(call, view, range))
 }
 
 /// A mirror writes nothing while it is down, so a time in that gap resolves to a revision before it. The request's own time therefore

@@ -4,6 +4,7 @@
 //! [`Viewer::confirm`] then asks the webhook what was left open, and the caller repeats its work if that allowed more.
 
 use apiserver::ApiState;
+use apiserver::access_log::Sender;
 use apiserver::filters::authorization::{authorize_confirmed, decide_confirmed, decide_now};
 use apiserver::filters::own_routes::{ALL_HISTORY, HISTORY, SECRET_HISTORY, administrator, own};
 use apiserver::registry::mirror;
@@ -34,8 +35,8 @@ struct Caller {
     user: User,
     is_administrator: bool,
     sees_everything: bool,
-    /// The actor and the route, if the answer has the values of Secrets that the caller may see.
-    reader: Option<(Actor, String)>,
+    /// The sender and the route, if the answer has the values of Secrets that the caller may see.
+    reader: Option<(Sender, String)>,
     memo: Mutex<Memo>,
 }
 
@@ -87,7 +88,7 @@ impl Viewer {
         Self(Some(Arc::new(Caller {
             reader: shows_values.then(|| {
                 (
-                    call.request().actor,
+                    call.sender(),
                     if route == "changes" { "history" } else { route }.to_owned(),
                 )
             }),
@@ -102,9 +103,13 @@ impl Viewer {
     /// For an object whose values are not masked.
     pub(super) fn record_read(&self, key: &Key) {
         if let Some(caller) = &self.0
-            && let Some((actor, route)) = &caller.reader
+            && let Some((sender, route)) = &caller.reader
         {
-            caller.api.registry().access_log().read(actor, [key], route);
+            caller
+                .api
+                .registry()
+                .access_log()
+                .read(sender, [key], route);
         }
     }
 

@@ -116,6 +116,7 @@ pub async fn serve(
     let mut request = call.request();
     request.cause.facts = Facts {
         operation: Some(goal.operation()),
+        credential: request.cause.facts.read().credential,
         ..Facts::default()
     }
     .into();
@@ -460,7 +461,7 @@ impl Restore {
         self.call
             .registry()
             .access_log()
-            .read(&self.call.request().actor, &shown, "restore");
+            .read(&self.call.sender(), &shown, "restore");
         items
     }
 

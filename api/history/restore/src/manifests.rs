@@ -61,7 +61,7 @@ impl Mirrored {
         let keys = Vec::from_iter(steps.iter().map(|it| Key::from(&it.key)));
         call.registry()
             .access_log()
-            .read(&call.request().actor, &keys, "restore");
+            .read(&call.sender(), &keys, "restore");
         let namespaces = keys
             .iter()
             .filter_map(|it| self.before.get(&eventstore::namespace_of(it)?));

@@ -298,7 +298,7 @@ fn key(directory: &Directory, name: &str) -> Result<KeyPair> {
 /// None: it is not there. What can't be read is no such thing.
 fn read(directory: &Directory, name: &str) -> Result<Option<String>> {
     let path = directory.path("pki").join(name);
-    match std::fs::read(&path) {
+    match text_file::read(&path) {
         // A damaged one is found out by whoever takes it apart.
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

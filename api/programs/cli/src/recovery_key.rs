@@ -11,10 +11,9 @@ use crate::files;
 
 pub fn read(path: &Path) -> Result<RecoveryKey> {
     let shown = path.display();
-    let text = std::fs::read_to_string(path)
+    let text = text_file::read_to_string(path)
         .with_context(|| format!("failed to read the recovery key from {shown}"))?;
-    RecoveryKey::parse(text.trim_start_matches('\u{feff}'))
-        .map_err(|why| anyhow!("{shown} is not a recovery key: {why}"))
+    RecoveryKey::parse(&text).map_err(|why| anyhow!("{shown} is not a recovery key: {why}"))
 }
 
 /// Writes a new key durably, for its owner alone. It never replaces a file, which may be the only copy of another key.

@@ -17,6 +17,12 @@ impl User {
     /// The key in `extra` that identifies the certificate or token.
     pub const CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
 
+    /// The id of the certificate or token that authenticated the user, if it has one.
+    pub fn credential_id(&self) -> Option<&str> {
+        let ids = self.extra.get(Self::CREDENTIAL_ID)?;
+        ids.first().map(String::as_str)
+    }
+
     pub fn is_in(&self, group: &str) -> bool {
         self.groups.iter().any(|one| one == group)
     }

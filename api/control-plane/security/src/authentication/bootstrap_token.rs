@@ -1,6 +1,6 @@
 //! Bootstrap tokens: `ID.SECRET`, checked against the Secret `kube-system/bootstrap-token-ID`.
 
-use apiserver::filters::bearer::{Authenticated, TokenAuthenticator};
+use apiserver::filters::bearer::{Authenticated, TokenAuthenticator, TokenError};
 use apiserver::registry::Registry;
 use async_trait::async_trait;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
@@ -96,7 +96,7 @@ impl TokenAuthenticator for BootstrapTokens {
         &self,
         token: &str,
         _: &[String],
-    ) -> Result<Option<Authenticated>, String> {
+    ) -> Result<Option<Authenticated>, TokenError> {
         let (id, secret) = token.split_once('.').unwrap_or_default();
         // A fork has the Secrets of its source, whose credentials must not work with it.
         if !is_part(id, 6) || !is_part(secret, 16) || !self.0.may_call_out() {

@@ -85,7 +85,7 @@ impl<'a> IdToken<'a> {
     }
 
     /// The claims, or None if no key fits the signature.
-    pub fn verify(&self, keys: &[Key], audiences: &[String]) -> Result<Option<&Value>, String> {
+    pub fn signed_claims(&self, keys: &[Key]) -> Result<Option<&Value>, String> {
         let (algorithm, id) = (text(&self.header["alg"]), text(&self.header["kid"]));
         if !ALGORITHMS.contains(&algorithm) {
             return Err(format!(
@@ -97,9 +97,11 @@ impl<'a> IdToken<'a> {
             return Err("critical header parameters are not supported".to_owned());
         }
         let mut named = keys.iter().filter(|key| id.is_empty() || key.id == id);
-        if !named.any(|key| self.is_signed_by(key, algorithm)) {
-            return Ok(None);
-        }
+        let is_signed = named.any(|key| self.is_signed_by(key, algorithm));
+        Ok(is_signed.then_some(&self.claims))
+    }
+
+    pub fn check_times(&self) -> Result<(), String> {
         let now = jsonwebtoken::get_current_timestamp() as f64;
         if self.time("exp")? < now {
             return Err("the token has expired".to_owned());
@@ -107,13 +109,15 @@ impl<'a> IdToken<'a> {
         if !self.claims["nbf"].is_null() && self.time("nbf")? > now + NOT_BEFORE_LEEWAY_S {
             return Err("the token is not valid yet".to_owned());
         }
+        Ok(())
+    }
+
+    /// Whether it names one of these audiences.
+    pub fn is_for(&self, audiences: &[String]) -> bool {
         let mut given = items(&self.claims["aud"])
             .iter()
             .chain([&self.claims["aud"]]);
-        match given.any(|given| audiences.iter().any(|audience| given == audience)) {
-            true => Ok(Some(&self.claims)),
-            false => Err("the token is for another audience".to_owned()),
-        }
+        given.any(|given| audiences.iter().any(|audience| given == audience))
     }
 
     fn is_signed_by(&self, key: &Key, algorithm: &str) -> bool {

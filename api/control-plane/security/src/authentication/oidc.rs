@@ -4,7 +4,7 @@ use super::id_token::IdToken;
 use super::key_set::KeySet;
 use crate::authentication_config::{Anonymous, Configuration, Issuer, Mapping};
 use crate::reload::Reloaded;
-use apiserver::filters::bearer::{Authenticated, TokenAuthenticator};
+use apiserver::filters::bearer::{Authenticated, TokenAuthenticator, TokenError};
 use async_trait::async_trait;
 use std::path::Path;
 use std::sync::Arc;
@@ -92,7 +92,7 @@ impl TokenAuthenticator for Oidc {
         &self,
         token: &str,
         _: &[String],
-    ) -> Result<Option<Authenticated>, String> {
+    ) -> Result<Option<Authenticated>, TokenError> {
         // The issuer only selects the keys that must verify the token.
         let Some(token) = IdToken::parse(token) else {
             return Ok(None);
@@ -109,20 +109,37 @@ impl TokenAuthenticator for Oidc {
         };
         let user = found.user(&token).await;
         Ok(Some(Authenticated {
-            user: user.map_err(|why| format!("oidc: {url}: {why}"))?,
+            user: user.map_err(|error| TokenError {
+                message: format!("oidc: {url}: {}", error.message),
+                ..error
+            })?,
             audiences: Vec::new(),
         }))
     }
 }
 
 impl Authenticator {
-    async fn user(&self, token: &IdToken<'_>) -> Result<User, String> {
+    async fn user(&self, token: &IdToken<'_>) -> Result<User, TokenError> {
         for lacks_key in [false, true] {
             let keys = self.keys.keys(lacks_key).await?;
-            if let Some(claims) = token.verify(&keys, &self.issuer.audiences)? {
-                return self.mapping.user(claims);
+            let Some(claims) = token.signed_claims(&keys)? else {
+                continue;
+            };
+
+            let is_for_this_cluster = token.is_for(&self.issuer.audiences);
+            if let Err(message) = token.check_times() {
+                // Anyone may have a token of the same issuer for another audience.
+                let holder = self.mapping.user(claims).ok();
+                let holder = holder.filter(|_| is_for_this_cluster).map(Box::new);
+                return Err(TokenError { message, holder });
             }
+            if !is_for_this_cluster {
+                return Err("the token is for another audience".to_owned().into());
+            }
+            return Ok(self.mapping.user(claims)?);
         }
-        Err("no key of the issuer verifies the signature".to_owned())
+        Err("no key of the issuer verifies the signature"
+            .to_owned()
+            .into())
     }
 }

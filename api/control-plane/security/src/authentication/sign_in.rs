@@ -5,7 +5,7 @@
 use super::id_token::IdToken;
 use super::oidc::Oidc;
 use crate::config::{SecurityConfig, SignInConfig};
-use crate::remote::Remote;
+use crate::remote::{Remote, RemoteError};
 use apiserver::filters::bearer::TokenAuthenticator;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -25,6 +25,17 @@ use url::form_urlencoded::{Serializer, byte_serialize};
 const MAX_CALLS: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_ANSWER_BYTES: usize = 256 << 10;
+/// The client secret is lent only to the console's own sign-in. The host may be any of the servers' names.
+const CALLBACK_PATH: &str = "/console/callback";
+/// Those of RFC 6749, section 5.2. The rest of an error may quote the client's credential.
+const ERROR_CODES: [&str; 6] = [
+    "invalid_request",
+    "invalid_client",
+    "invalid_grant",
+    "unauthorized_client",
+    "unsupported_grant_type",
+    "invalid_scope",
+];
 
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
@@ -39,6 +50,10 @@ pub enum SignInError {
     EmptySecret(PathBuf),
     #[error("{0}")]
     Configuration(String),
+    #[error("redirectUri must be this console's URL with the path {CALLBACK_PATH}")]
+    ForeignCallback,
+    #[error("nonce must not be empty")]
+    EmptyNonce,
     #[error("too many sign-ins are under way; try again")]
     Busy,
     #[error("the identity provider cannot be used: {0}")]
@@ -58,7 +73,10 @@ impl SignInError {
             | Self::Configuration(_) => StatusCode::INTERNAL_SERVER_ERROR,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::Provider(_) => StatusCode::BAD_GATEWAY,
-            Self::CodeRefused(_) | Self::TokenRefused(_) => StatusCode::BAD_REQUEST,
+            Self::ForeignCallback
+            | Self::EmptyNonce
+            | Self::CodeRefused(_)
+            | Self::TokenRefused(_) => StatusCode::BAD_REQUEST,
         }
     }
 }
@@ -80,6 +98,23 @@ pub struct Grant {
     verifier: String,
     nonce: String,
     redirect_uri: String,
+}
+
+impl Grant {
+    fn check(&self) -> Result<(), SignInError> {
+        let is_callback = |url: Url| {
+            matches!(url.scheme(), "https" | "http")
+                && url.path() == CALLBACK_PATH
+                && url.query().or(url.fragment()).is_none()
+        };
+        if !Url::parse(&self.redirect_uri).is_ok_and(is_callback) {
+            return Err(SignInError::ForeignCallback);
+        }
+        if self.nonce.is_empty() {
+            return Err(SignInError::EmptyNonce);
+        }
+        Ok(())
+    }
 }
 
 pub struct SignIn {
@@ -122,6 +157,7 @@ impl SignIn {
 
     /// The ID token, if the API accepts it. The provider's other tokens are discarded.
     pub async fn redeem(&self, grant: &Grant) -> Result<String, SignInError> {
+        grant.check()?;
         let _call = self.calls.try_acquire().map_err(|_| SignInError::Busy)?;
         let keys = self.keys()?;
         let discovery = keys.discovery().await.map_err(SignInError::Provider)?;
@@ -135,16 +171,7 @@ impl SignIn {
             TokenRequest::new(&self.config.client_id, secret.as_deref(), &discovery, grant);
         let body = request.form.into();
         let answer = endpoint.post_with_headers(request.headers, body, TIMEOUT, MAX_ANSWER_BYTES);
-        let answer = answer.await.map_err(|error| {
-            let message = match &secret {
-                Some(secret) => error.message.replace(secret, "***"),
-                None => error.message.clone(),
-            };
-            match error.is_transient() {
-                true => SignInError::Provider(message),
-                false => SignInError::CodeRefused(message),
-            }
-        })?;
+        let answer = answer.await.map_err(|error| refusal(&error))?;
         let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
         let token = text(&answer["id_token"]);
         self.check(token, &grant.nonce).await?;
@@ -157,12 +184,15 @@ impl SignIn {
         match IdToken::parse(token) {
             None => return refused("the answer has no ID token"),
             Some(parsed) if parsed.nonce() != nonce => return refused("it has another nonce"),
+            Some(parsed) if !parsed.is_for(std::slice::from_ref(&self.config.client_id)) => {
+                return refused("it was issued for another client than the console");
+            }
             Some(_) => {}
         }
         match self.issuers.authenticate(token, &[]).await {
             Ok(Some(_)) => Ok(()),
             Ok(None) => refused("it names another issuer"),
-            Err(why) => refused(&why),
+            Err(error) => refused(&error.message),
         }
     }
 
@@ -173,12 +203,29 @@ impl SignIn {
     }
 }
 
+/// Of the provider's answer, only its status and its error's code are passed on.
+fn refusal(error: &RemoteError) -> SignInError {
+    let Some(status) = error.status else {
+        return SignInError::Provider(error.message.clone());
+    };
+
+    let answer: Value = serde_json::from_slice(&error.body).unwrap_or_default();
+    let message = match ERROR_CODES.iter().find(|code| answer["error"] == **code) {
+        Some(code) => format!("it answered {status} with {code}"),
+        None => format!("it answered {status}"),
+    };
+    if error.is_transient() {
+        return SignInError::Provider(message);
+    }
+    SignInError::CodeRefused(message)
+}
+
 fn read_secret(path: &Path) -> Result<String, SignInError> {
-    let content = std::fs::read_to_string(path).map_err(|source| SignInError::SecretFile {
+    let content = text_file::read_to_string(path).map_err(|source| SignInError::SecretFile {
         path: path.to_owned(),
         source,
     })?;
-    match content.trim_start_matches('\u{feff}').trim() {
+    match content.trim() {
         "" => Err(SignInError::EmptySecret(path.to_owned())),
         secret => Ok(secret.to_owned()),
     }
@@ -236,6 +283,48 @@ impl TokenRequest {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_grant_needs_the_callback_of_the_console_and_a_nonce() {
+        for (redirect_uri, nonce, is_accepted) in [
+            ("https://s:6443/console/callback", "n", true),
+            ("https://s:6443/console/callback", "", false),
+            ("https://s:6443/other/callback", "n", false),
+            ("https://s:6443/console/callback?to=x", "n", false),
+            ("app:/console/callback", "n", false),
+            ("", "n", false),
+        ] {
+            let grant = Grant {
+                code: "c".into(),
+                verifier: "v".into(),
+                nonce: nonce.into(),
+                redirect_uri: redirect_uri.into(),
+            };
+            assert_eq!(grant.check().is_ok(), is_accepted, "{redirect_uri} {nonce}");
+        }
+    }
+
+    #[test]
+    fn only_the_code_of_an_error_is_passed_on() {
+        for (status, body, expected) in [
+            (
+                400,
+                r#"{"error": "invalid_client", "error_description": "Basic aWQ6c2VjcmV0"}"#,
+                "refused the code: it answered 400 with invalid_client",
+            ),
+            (400, r#"{"error": "secret"}"#, "it answered 400"),
+            (503, "secret", "cannot be used: it answered 503"),
+        ] {
+            let error = RemoteError {
+                status: Some(status),
+                location: None,
+                message: body.to_owned(),
+                body: body.into(),
+            };
+            let message = refusal(&error).to_string();
+            assert!(message.ends_with(expected), "{message}");
+        }
+    }
 
     #[test]
     #[rustfmt::skip]

@@ -3,7 +3,7 @@
 use crate::config::TokenWebhookConfig;
 use crate::remote::Remote;
 use apiserver::authorizers::webhook::ReviewClient;
-use apiserver::filters::bearer::{Authenticated, TokenAuthenticator};
+use apiserver::filters::bearer::{Authenticated, TokenAuthenticator, TokenError};
 use async_trait::async_trait;
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
@@ -132,7 +132,7 @@ impl TokenWebhook {
 
 #[async_trait]
 impl TokenAuthenticator for TokenWebhook {
-    async fn authenticate(&self, token: &str, audiences: &[String]) -> Result<Answer, String> {
+    async fn authenticate(&self, token: &str, audiences: &[String]) -> Result<Answer, TokenError> {
         let audiences = match audiences.is_empty() {
             true => &self.api_audiences,
             false => audiences,

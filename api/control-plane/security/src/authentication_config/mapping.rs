@@ -3,11 +3,14 @@
 use super::file::{Authenticator, ClaimOrExpression, ClaimRule, ExtraMapping};
 use cel::authentication::{Expression, Subject, string_or_list};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 use types::access::User;
 use types::names;
 
 /// Users and groups with this prefix have built-in rights.
 const RESERVED_PREFIX: &str = "system:";
+const MAX_LOGGED_USERS: usize = 10_000;
 /// The key of the extra value which says that the user has groups that are not known.
 const GROUPS_OMITTED: &str = "reckon.dev/groups-omitted";
 
@@ -21,6 +24,8 @@ pub struct Mapping {
     uid: Option<Source>,
     extra: Vec<(String, Expression)>,
     user_rules: Vec<Rule>,
+    /// Those whose dropped groups have been logged.
+    logged_users: Mutex<BTreeSet<String>>,
 }
 
 #[derive(Debug)]
@@ -48,6 +53,7 @@ impl Mapping {
             uid: Source::compile("uid", &mappings.uid)?,
             extra: Vec::new(),
             user_rules: Vec::new(),
+            logged_users: Mutex::default(),
         };
         for (index, rule) in file.claim_validation_rules.iter().enumerate() {
             let added = mapping.add_claim_rule(rule);
@@ -178,9 +184,29 @@ impl Mapping {
         }
         // The token stays valid, because some issuers put every user into such a group.
         if let Some(source) = &self.groups {
-            user.groups.retain(|group| source.may_give(group));
+            let dropped = user.groups.extract_if(.., |group| !source.may_give(group));
+            let dropped = Vec::from_iter(dropped);
+            if !dropped.is_empty() {
+                self.log_dropped_groups(&user.name, &dropped);
+            }
         }
         Ok(user)
+    }
+
+    /// Once for each user, because every request is mapped.
+    fn log_dropped_groups(&self, user: &str, groups: &[String]) {
+        let logged = self.logged_users.lock();
+        let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
+        if logged.len() >= MAX_LOGGED_USERS {
+            logged.clear();
+        }
+        if logged.insert(user.to_owned()) {
+            tracing::warn!(
+                ?user,
+                ?groups,
+                "dropped the reserved groups of a token; to allow them, name {RESERVED_PREFIX:?} in claimMappings.groups"
+            );
+        }
     }
 
     fn name(&self, claims: &Value) -> Result<String, String> {

@@ -91,8 +91,11 @@ impl Signers {
             .as_ref()
             .ok()
             .and_then(|pem| crate::authority::Issued::describe(pem));
-        let requester =
-            apiserver::access_log::user(types::json::text(&request["spec"]["username"]));
+        let spec = &request["spec"];
+        let requester = apiserver::access_log::user(
+            types::json::text(&spec["username"]),
+            spec["extra"][types::access::User::CREDENTIAL_ID][0].as_str(),
+        );
         let what = match signed {
             Ok(certificate) => {
                 request["status"]["certificate"] = STANDARD.encode(certificate).into();

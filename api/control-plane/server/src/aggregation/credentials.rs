@@ -56,7 +56,7 @@ impl Credentials {
 
     pub fn identity(&self) -> Result<ClientIdentity, String> {
         let read = |path: &Path| {
-            std::fs::read(path)
+            text_file::read(path)
                 .map_err(|error| format!("failed to read {}: {error}", path.display()))
         };
         let (cert_pem, key_pem) = match self {

@@ -111,7 +111,7 @@ fn own_trust(config: &Config, credentials: &Credentials) -> Option<Trust> {
         )
     };
     let read =
-        |path: &Path| Some(encoded(&std::fs::read(path).ok()?)).filter(|all| !all.is_empty());
+        |path: &Path| Some(encoded(&text_file::read(path).ok()?)).filter(|all| !all.is_empty());
     let chain = https::certificates(&credentials.identity().ok()?.cert_pem);
     let mut trust = Trust {
         client_cas: read(&config.ca)?,

@@ -125,7 +125,7 @@ impl Listener {
         let issued = issued.and_then(|der| Issued::from_der(der));
         if let Some(refusal) = issued.as_ref().and_then(|it| self.refusal(it, address)) {
             socket.replace_slot(self.anonymous.take(source(address.ip())));
-            return revoked::serve(stream, refusal).await;
+            return revoked::serve(stream, self.services.api.clone(), caller, refusal).await;
         }
         let peer = certificate
             .as_deref()

@@ -9,7 +9,7 @@ use apiserver::filters::actor::master;
 use apiserver::request::Caller;
 use apiserver::request::headers::text;
 use apiserver::request::limits::REQUEST_TIMEOUT;
-use eventstore::{Actor, Change, Expectation, Expected, Intent, Mutation};
+use eventstore::{Actor, Change, Expectation, Expected, Facts, Intent, Mutation, Text};
 use replica::{AUDIT_ID, Draft, Replica};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,6 +49,11 @@ impl Log {
         let name = change.key.name.clone();
         let draft = Draft::objects(intent, expectations, vec![change]);
         let mut request = self.replica.request_with_audit_id(&call.name, call.actor);
+        request.cause.facts = Facts {
+            credential: call.credential,
+            ..Facts::default()
+        }
+        .into();
         let proposed = self
             .replica
             .propose(&mut request, draft, call.deadline)
@@ -127,6 +132,7 @@ impl Methods for Log {
 /// Who calls, and until when it waits.
 struct Called {
     actor: Actor,
+    credential: Option<Text>,
     /// What it calls its request; `""` for nothing.
     name: String,
     deadline: Instant,
@@ -146,6 +152,7 @@ fn called<T>(request: Request<T>) -> Result<(Called, T), Status> {
     let deadline = Instant::now() + wait;
     let called = Called {
         actor,
+        credential: caller.credential.as_ref().map(|it| it.id.as_str().into()),
         name: text(&headers, AUDIT_ID),
         deadline,
     };

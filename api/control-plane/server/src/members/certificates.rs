@@ -138,7 +138,7 @@ pub(super) fn invalid_request(why: String) -> StatusError {
 pub(super) fn record_join(call: &RequestContext, certificate_pem: &str) {
     if let Some(issued) = Issued::describe(certificate_pem) {
         call.registry().access_log().record(
-            &call.request().actor,
+            &call.sender(),
             protocol::AccessVerb::Issue,
             &Key::new("", "", ""),
             &issued,

@@ -336,7 +336,7 @@ fn authority_of(config: &Config, ca_pem: &str) -> Result<Option<Authority>, TlsE
         path: path.clone(),
         why,
     };
-    let key = std::fs::read_to_string(path).map_err(|error| unread(error.to_string()))?;
+    let key = text_file::read_to_string(path).map_err(|error| unread(error.to_string()))?;
     let authority = Authority::new(ca_pem, &key).map_err(unread)?;
     Ok(Some(authority))
 }

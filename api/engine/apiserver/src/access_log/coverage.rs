@@ -14,12 +14,23 @@ pub const MAX_DELAY_MS: i64 = 24 * 3_600_000;
 /// Beyond this, the two oldest become one.
 const MAX_GAPS: usize = 100;
 
-/// Written once, by the first server that records its coverage. A stored format.
-#[derive(Default, Serialize, Deserialize)]
+/// Written by the first server that records its coverage, and once more when the level rises. A stored format.
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ClusterCoverage {
     /// None if the cluster has had such records from its creation.
     pub unknown_before: Option<Time>,
+    /// None below level 10.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<Beginning>,
+}
+
+/// From when something has been recorded. A stored format.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Beginning {
+    /// None for the cluster's creation.
+    pub time: Option<Time>,
 }
 
 /// A stored format.
@@ -39,7 +50,7 @@ pub(crate) struct ServerCoverage {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct AccessGap {
+pub struct AccessGap {
     pub from: Time,
     pub to: Time,
     /// Otherwise some records were lost.
@@ -64,16 +75,24 @@ pub struct AccessQuestion {
     pub members: BTreeSet<String>,
 }
 
+/// What the servers have recorded.
 #[derive(Debug, Default)]
-pub(crate) struct Missing {
-    pub lost: Vec<String>,
-    pub turned_off: Vec<String>,
-    pub unknown: Option<String>,
+pub struct Recorded {
+    /// None below level 9.
+    pub accesses: Option<Beginning>,
+    /// Of the credentials' ids, and of all sorts of refusal. None below level 10.
+    pub credentials: Option<Beginning>,
+    /// Those that overlap the question, each with its server.
+    pub gaps: Vec<(String, AccessGap)>,
 }
 
 impl ClusterCoverage {
     pub fn key() -> Key {
         Key::new(RESOURCE, "", "cluster")
+    }
+
+    pub fn of(view: &View) -> Option<Self> {
+        stored::spec(view.get(&Self::key())?)
     }
 }
 
@@ -152,49 +171,31 @@ impl ServerCoverage {
     }
 }
 
-pub(crate) fn missing(view: &View, question: &AccessQuestion) -> Missing {
-    let cluster = view.get(&ClusterCoverage::key());
-    let cluster = cluster.and_then(|object| stored::spec(object));
+pub fn recorded(view: &View, question: &AccessQuestion) -> Recorded {
     let servers = view.list(RESOURCE, None);
     let servers = servers.filter(|object| object.key != ClusterCoverage::key());
     let servers = Vec::from_iter(servers.filter_map(|object| stored::spec(object)));
-    compare(cluster.as_ref(), &servers, question)
+
+    let cluster = ClusterCoverage::of(view);
+    Recorded {
+        accesses: cluster.as_ref().map(|it| Beginning {
+            time: it.unknown_before,
+        }),
+        credentials: cluster.and_then(|it| it.credentials),
+        gaps: overlapping(&servers, question),
+    }
 }
 
-fn compare(
-    cluster: Option<&ClusterCoverage>,
-    servers: &[ServerCoverage],
-    question: &AccessQuestion,
-) -> Missing {
-    let unknown = match cluster.map(|it| it.unknown_before) {
-        None => Some("any access, because format level 9 has not been reached".to_owned()),
-        Some(Some(time)) if question.from < Some(time) => {
-            Some(format!("any access before {}", time.milli()))
-        }
-        Some(_) => None,
-    };
-    let mut missing = Missing {
-        unknown,
-        ..Missing::default()
-    };
+fn overlapping(servers: &[ServerCoverage], question: &AccessQuestion) -> Vec<(String, AccessGap)> {
+    let mut found = Vec::new();
     for record in servers {
         for gap in record.gaps.iter().copied().chain(record.open_gap(question)) {
-            if gap.from > question.to || question.from > Some(gap.to) {
-                continue;
-            }
-            let period = format!(
-                "through {} from {} to {}",
-                record.server,
-                gap.from.milli(),
-                gap.to.milli()
-            );
-            match gap.is_off {
-                true => missing.turned_off.push(format!("accesses {period}")),
-                false => missing.lost.push(format!("some accesses {period}")),
+            if gap.from <= question.to && question.from <= Some(gap.to) {
+                found.push((record.server.clone(), gap));
             }
         }
     }
-    missing
+    found
 }
 
 #[cfg(test)]
@@ -251,27 +252,10 @@ mod tests {
             (&crash, 2 * HOUR_S, 3 * HOUR_S, "removed", (0, 0)),
             (&[(10, "on"), (25 * HOUR_S, "renew")], 50, 60, "up", (1, 0)),
         ] {
-            let cluster = ClusterCoverage::default();
-            let question = question(from, to, state);
-            let found = compare(Some(&cluster), &[record_after(steps)], &question);
-            let counts = (found.lost.len(), found.turned_off.len());
+            let gaps = overlapping(&[record_after(steps)], &question(from, to, state));
+            let turned_off = gaps.iter().filter(|(_, gap)| gap.is_off).count();
+            let counts = (gaps.len() - turned_off, turned_off);
             assert_eq!(counts, expected, "{steps:?} {from}..{to} {state}");
-            assert_eq!(found.unknown, None);
-        }
-    }
-
-    #[test]
-    fn history_without_a_record_is_unknown() {
-        let upgraded = ClusterCoverage {
-            unknown_before: Some(Time::from_s(50)),
-        };
-        for (cluster, from, is_unknown) in [
-            (None, 60, true),
-            (Some(&upgraded), 40, true),
-            (Some(&upgraded), 60, false),
-        ] {
-            let found = compare(cluster, &[], &question(from, 99, "up"));
-            assert_eq!(found.unknown.is_some(), is_unknown, "{from}");
         }
     }
 

@@ -1,33 +1,33 @@
-//! Records sensitive access in history: reads of Secrets, connections to pods, and issued credentials. See docs/reference/audit.md.
+//! Records sensitive access in history: reads of Secrets, connections to pods, issued credentials and refusals. See docs/reference/audit.md.
 //!
 //! A request only counts its access in memory (`tally`), and a task proposes the records (`writer`). A record is a hidden object that
 //! one event creates and removes, so it is replicated, archived and pruned with the changes, and takes no memory afterwards.
 
-pub(crate) mod coverage;
+pub mod coverage;
 pub mod flush;
 mod own_coverage;
+pub(crate) mod refusal;
 mod tally;
 mod user_certificate;
 mod writer;
 
+pub use refusal::is_recorded_name;
 pub use user_certificate::UserCertificate;
 pub use writer::{Settings, Writer};
 
 use admission::write::SECRETS;
-use eventstore::{Actor, Key, Text, VERSION_COVERAGE, VERSION_FACTS};
+use eventstore::{Actor, Facts, Key, Text};
 use eventstore_disk::Group;
 use protocol::AccessVerb;
 use replica::Replica;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use tally::Tally;
+use tally::{Counted, Tally};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
-use types::access::User;
 
 /// A response with more Secrets than this is recorded by namespace.
 const MAX_NAMED_SECRETS: usize = 20;
-const MAX_DETAIL_BYTES: usize = 1_024;
 
 /// Records nothing until its [`Writer`] has started. Cheap to clone.
 #[derive(Clone, Default)]
@@ -49,43 +49,39 @@ impl Inner {
     }
 }
 
+/// Who made an access, and with which certificate or token.
+#[derive(Clone, Debug)]
+pub struct Sender {
+    pub actor: Actor,
+    pub credential: Option<Text>,
+}
+
+impl Sender {
+    /// Leaves out an id that is too long to be recorded.
+    pub fn new(actor: Actor, credential: Option<&str>) -> Self {
+        let credential = credential.filter(|id| id.len() <= Facts::MAX_CREDENTIAL_BYTES);
+        Self {
+            actor,
+            credential: credential.map(Into::into),
+        }
+    }
+}
+
 impl AccessLog {
     /// An empty name in `object` stands for many objects, and an empty namespace for all.
-    pub fn record(&self, actor: &Actor, verb: AccessVerb, object: &Key, detail: &str) {
+    pub fn record(&self, sender: &Sender, verb: AccessVerb, object: &Key, detail: &str) {
+        self.count(Counted::new(sender.clone(), verb, object, detail));
+    }
+
+    fn count(&self, access: Counted) {
         if let Some(log) = self.0.get().filter(|log| !log.settings.is_off) {
-            let detail = &detail[..detail.floor_char_boundary(MAX_DETAIL_BYTES)];
-            let now = (log.replica.now(), Instant::now());
-            log.tally().count(actor, verb, object, detail, now);
+            log.tally().count(access, log.replica.now(), Instant::now());
             log.has_work.notify_one();
         }
     }
 
-    /// Records a 401 or a 403: under the ServiceAccount if this is one's own request, and a person's under `asked`.
-    pub(crate) fn denied(&self, sender: &User, asked: &Key, detail: &str) {
-        let level = self.0.get().map_or(0, |log| log.replica.view().level);
-        let account = sender.name.strip_prefix("system:serviceaccount:");
-        let account = account.filter(|_| sender.impersonator.is_none());
-        match account.and_then(|it| it.split_once(':')) {
-            Some((namespace, name)) if level >= VERSION_FACTS => {
-                let account = Key::new("serviceaccounts", namespace, name);
-                self.record(&user(&sender.name), AccessVerb::Denied, &account, detail);
-            }
-            None if level >= VERSION_COVERAGE && is_person(sender) => {
-                let actor = Actor::User {
-                    user: sender.name.as_str().into(),
-                    groups: Vec::new(),
-                    impersonator: sender.impersonator.as_deref().map(Into::into),
-                    client: Text::default(),
-                    address: Text::default(),
-                };
-                self.record(&actor, AccessVerb::Denied, asked, detail);
-            }
-            Some(_) | None => {}
-        }
-    }
-
     /// Records that the values of those of `keys` that are Secrets were sent by `route`.
-    pub fn read<'a>(&self, actor: &Actor, keys: impl IntoIterator<Item = &'a Key>, route: &str) {
+    pub fn read<'a>(&self, sender: &Sender, keys: impl IntoIterator<Item = &'a Key>, route: &str) {
         let mut secrets = BTreeSet::from_iter(
             keys.into_iter()
                 .filter(|key| key.resource == SECRETS)
@@ -101,7 +97,7 @@ impl AccessLog {
                 .collect();
         }
         for secret in &secrets {
-            self.record(actor, AccessVerb::Read, secret, route);
+            self.record(sender, AccessVerb::Read, secret, route);
         }
     }
 
@@ -117,25 +113,21 @@ impl AccessLog {
     }
 }
 
-/// Names that begin with `system:` are the anonymous user, nodes and Kubernetes' components.
-fn is_person(sender: &User) -> bool {
-    sender.impersonator.is_some() || !sender.name.starts_with("system:")
-}
-
-/// The actor of an access that is no request of the API. A node's own actor would be rejected once its session has ended.
-pub fn user(name: &str) -> Actor {
-    Actor::User {
+/// The sender of an access that is no request of the API. A node's own actor would be rejected once its session has ended.
+pub fn user(name: &str, credential: Option<&str>) -> Sender {
+    let actor = Actor::User {
         user: name.into(),
         groups: Vec::new(),
         impersonator: None,
         client: Text::default(),
         address: Text::default(),
-    }
+    };
+    Sender::new(actor, credential)
 }
 
 /// As the node's kubelet would be named.
-pub fn node(name: &str) -> Actor {
-    user(&format!("system:node:{name}"))
+pub fn node(name: &str) -> Sender {
+    user(&format!("system:node:{name}"), None)
 }
 
 /// It has all that a search filters by. Frozen.

@@ -3,13 +3,16 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use eventstore::{Actor, Cause, Intent, Time, VERSION_COVERAGE, View};
+use eventstore::{
+    Actor, Cause, EventKind, Intent, Time, VERSION_COVERAGE, VERSION_CREDENTIAL, View,
+};
 use replica::membership::stored;
 use replica::{Draft, Replica};
 use tokio::time::Instant;
 
-use super::coverage::{ClusterCoverage, RENEWAL_MS, ServerCoverage, Start};
+use super::coverage::{Beginning, ClusterCoverage, RENEWAL_MS, ServerCoverage, Start};
 use super::tally::Unwritten;
+use crate::request::limits::REQUEST_TIMEOUT;
 
 /// Short, because a stopping server waits for it.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -22,6 +25,8 @@ pub(super) struct OwnCoverage {
     stored: Option<Instant>,
     /// Whether the record before this process had recording off. It is kept, because a write with an unknown outcome is repeated.
     was_off: Option<bool>,
+    /// The format level at which it was last stored.
+    level: u32,
 }
 
 impl OwnCoverage {
@@ -31,6 +36,7 @@ impl OwnCoverage {
             launched,
             stored: None,
             was_off: None,
+            level: 0,
         }
     }
 
@@ -45,12 +51,14 @@ impl OwnCoverage {
 
     pub fn is_due(&self, replica: &Replica) -> bool {
         let interval = Duration::from_millis(RENEWAL_MS.unsigned_abs());
-        self.is_unrecorded(replica) || self.stored.is_some_and(|at| at.elapsed() >= interval)
+        let is_outdated =
+            |at: Instant| at.elapsed() >= interval || self.level < replica.view().level;
+        self.is_unrecorded(replica) || self.stored.is_some_and(is_outdated)
     }
 
     /// Returns the access record that shows a changed setting in history. After a failure it stays due.
     pub async fn store(&mut self, replica: &Replica, unwritten: Option<Time>) -> Option<Unwritten> {
-        let name = replica.name();
+        let (name, level) = (replica.name(), replica.view().level);
         let mut request = replica.request(Actor::Server { name: name.into() }, Cause::default());
         let plan = |view: &View| Ok::<_, Infallible>(Some(self.draft(replica, view, unwritten)));
         let written = stored::write(replica, &mut request, Instant::now() + WRITE_TIMEOUT, plan);
@@ -58,6 +66,7 @@ impl OwnCoverage {
             tracing::debug!(%error, "failed to record which accesses this server records; retrying");
             return None;
         }
+        self.level = level;
         let is_first = self.stored.replace(Instant::now()).is_none();
         let detail = match self.start.is_off {
             true => "the recording of accesses was turned off (--no-access-history)",
@@ -85,10 +94,7 @@ impl OwnCoverage {
         };
         let mut expectations = vec![stored::unchanged(view, key.clone())];
         let mut changes = vec![stored::put(key, KIND, &record)];
-        if view.get(&ClusterCoverage::key()).is_none() {
-            let cluster = ClusterCoverage {
-                unknown_before: (!self.saw_creation(replica)).then(|| replica.now()),
-            };
+        if let Some(cluster) = self.new_cluster_record(replica, view) {
             expectations.push(stored::unchanged(view, ClusterCoverage::key()));
             changes.push(stored::put(ClusterCoverage::key(), KIND, &cluster));
         }
@@ -96,9 +102,43 @@ impl OwnCoverage {
         Draft::objects(Intent::Reconcile { what }, expectations, changes)
     }
 
+    /// None if the stored one is right for this level.
+    fn new_cluster_record(&self, replica: &Replica, view: &View) -> Option<ClusterCoverage> {
+        let stored = ClusterCoverage::of(view);
+        let lacks_credentials = view.level >= VERSION_CREDENTIAL
+            && stored.as_ref().is_none_or(|it| it.credentials.is_none());
+        if stored.is_some() && !lacks_credentials {
+            return None;
+        }
+
+        let mut record = stored.unwrap_or_else(|| ClusterCoverage {
+            unknown_before: (!self.saw_creation(replica)).then(|| replica.now()),
+            credentials: None,
+        });
+        if lacks_credentials {
+            record.credentials = Some(beginning_of_credentials(replica));
+        }
+        Some(record)
+    }
+
     /// Whether the cluster's first event is younger than this process.
     fn saw_creation(&self, replica: &Replica) -> bool {
         let first = replica.store().recorded_at(1).ok().flatten();
         first.is_some_and(|event| event.envelope.time >= self.launched)
+    }
+}
+
+fn beginning_of_credentials(replica: &Replica) -> Beginning {
+    let first = replica.store().recorded_at(1).ok().flatten();
+    if let Some(EventKind::Bootstrapped { level, .. }) = first.map(|it| it.envelope.happened)
+        && level >= VERSION_CREDENTIAL
+    {
+        return Beginning { time: None };
+    }
+
+    // A request that is under way may have begun on a server that had not applied the new level.
+    let under_way_ms = REQUEST_TIMEOUT.as_millis() as i64;
+    Beginning {
+        time: Some(replica.now().plus_ms(under_way_ms)),
     }
 }

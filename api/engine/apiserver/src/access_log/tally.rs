@@ -1,7 +1,9 @@
 //! Counts accesses until their records are due. The first is due at once, and its repeats after ever longer intervals.
 
+use super::{Sender, record_key};
 use eventstore::{Actor, Key, Time};
-use protocol::{AccessRecord, AccessVerb};
+use protocol::{AccessRecord, AccessVerb, Refusal};
+use sha2::{Digest, Sha256};
 use shares::{Pool, Share};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,15 +17,16 @@ const GROWTH: u32 = 4;
 /// An access is forgotten once an interval of this length has had no repeat.
 const MAX_INTERVAL: Duration = Duration::from_secs(3_600);
 const OVERFLOW: &str = "there were too many distinct accesses";
+const MAX_DETAIL_BYTES: usize = 1_024;
 
-/// A digest of the user, the host, the record's key and the detail.
+/// A digest of all that tells two accesses apart.
 type Id = [u8; 32];
 
 pub(super) struct Tally {
     entries: BTreeMap<Id, Entry>,
     due: BTreeSet<(Instant, Id)>,
     pool: Pool,
-    server: Actor,
+    server: String,
 }
 
 struct Entry {
@@ -32,48 +35,85 @@ struct Entry {
     _share: Share,
 }
 
+/// One access. Its repeats are equal, apart from the client and its port.
 #[derive(Clone)]
-pub(super) struct Unwritten {
-    pub actor: Actor,
-    pub key: Key,
+pub(super) struct Counted {
+    pub sender: Sender,
+    /// The record is filed under each of these.
+    pub keys: Vec<Key>,
+    pub refusal: Option<Refusal>,
     verb: AccessVerb,
     detail: String,
+}
+
+#[derive(Clone)]
+pub(super) struct Unwritten {
+    pub access: Counted,
     count: u64,
-    times: [Time; 2],
+    first: Time,
+    last: Time,
+}
+
+impl Counted {
+    pub fn new(sender: Sender, verb: AccessVerb, object: &Key, detail: &str) -> Self {
+        Self {
+            sender,
+            keys: vec![record_key(&verb, object)],
+            refusal: None,
+            verb,
+            detail: detail[..detail.floor_char_boundary(MAX_DETAIL_BYTES)].to_owned(),
+        }
+    }
+
+    fn gap(server: &str, detail: &str) -> Self {
+        let actor = Actor::Server {
+            name: server.into(),
+        };
+        let nothing = Key::new("", "", "");
+        Self::new(Sender::new(actor, None), AccessVerb::Gap, &nothing, detail)
+    }
+
+    fn id(&self) -> Id {
+        let actor = &self.sender.actor;
+        let host = match actor {
+            Actor::User { address, .. } => address.rsplit_once(':').map(|(host, _)| host),
+            _ => None,
+        };
+        let sender = (
+            actor.name(),
+            actor.impersonator(),
+            host,
+            &self.sender.credential,
+        );
+        let access = (&self.keys, &self.detail, &self.refusal);
+        Sha256::digest(eventstore::encode(&(sender, access))).into()
+    }
 }
 
 impl Unwritten {
     /// For an unknown number of lost records.
     pub fn gap(server: &str, detail: &str, now: Time) -> Self {
-        let (actor, key) = (
-            Actor::Server {
-                name: server.into(),
-            },
-            super::record_key(&AccessVerb::Gap, &Key::new("", "", "")),
-        );
         Self {
-            actor,
-            key,
-            verb: AccessVerb::Gap,
-            detail: detail.to_owned(),
+            access: Counted::gap(server, detail),
             count: 0,
-            times: [now; 2],
+            first: now,
+            last: now,
         }
     }
 
     pub fn first(&self) -> Time {
-        self.times[0]
+        self.first
     }
 
     pub fn record(&self, server: &str) -> AccessRecord {
-        let [first, last] = self.times.map(Time::milli);
         AccessRecord {
-            verb: self.verb.clone(),
-            detail: self.detail.clone(),
+            verb: self.access.verb.clone(),
+            detail: self.access.detail.clone(),
             count: self.count,
-            first,
-            last,
+            first: self.first.milli(),
+            last: self.last.milli(),
             server: server.to_owned(),
+            refusal: self.access.refusal.clone(),
         }
     }
 }
@@ -84,88 +124,44 @@ impl Tally {
             entries: BTreeMap::new(),
             due: BTreeSet::new(),
             pool: Pool::new(MAX_ENTRIES),
-            server: Actor::Server {
-                name: server.into(),
-            },
+            server: server.to_owned(),
         }
     }
 
-    pub fn count(
-        &mut self,
-        actor: &Actor,
-        verb: AccessVerb,
-        object: &Key,
-        detail: &str,
-        (time, now): (Time, Instant),
-    ) {
-        let key = super::record_key(&verb, object);
-        let (name, impersonator, host) = match actor {
-            Actor::User {
-                user,
-                impersonator,
-                address,
-                ..
-            } => (
-                user.as_str(),
-                impersonator.as_deref(),
-                address.rsplit_once(':').map(|(host, _)| host),
-            ),
-            _ => ("", None, None),
-        };
-        let id: Id = <sha2::Sha256 as sha2::Digest>::digest(eventstore::encode(&(
-            name,
-            impersonator,
-            host,
-            &key,
-            detail,
-        )))
-        .into();
+    pub fn count(&mut self, access: Counted, time: Time, now: Instant) {
+        let id = access.id();
         if let Some(Entry { unwritten, .. }) = self.entries.get_mut(&id) {
-            unwritten.times = [
-                if unwritten.count == 0 {
-                    time
-                } else {
-                    unwritten.times[0]
-                },
-                time,
-            ];
+            if unwritten.count == 0 {
+                unwritten.first = time;
+            }
+            unwritten.last = time;
             unwritten.count += 1;
             return;
         }
+
         let user = User {
-            name: name.to_owned(),
-            impersonator: impersonator.map(str::to_owned),
+            name: access.sender.actor.name().to_string(),
             ..User::default()
         };
-        let share = match verb {
+        let share = match access.verb {
             AccessVerb::Gap => Some(self.pool.empty_share("")),
             _ => self.pool.try_take(user.share_holder(), 1),
         };
         let Some(share) = share else {
-            return self.count(
-                &self.server.clone(),
-                AccessVerb::Gap,
-                &Key::new("", "", ""),
-                OVERFLOW,
-                (time, now),
-            );
+            return self.count(Counted::gap(&self.server, OVERFLOW), time, now);
         };
-        let unwritten = Unwritten {
-            actor: actor.clone(),
-            key,
-            verb,
-            detail: detail.to_owned(),
-            count: 1,
-            times: [time; 2],
-        };
-        self.entries.insert(
-            id,
-            Entry {
-                unwritten,
-                interval: Duration::ZERO,
-                _share: share,
+
+        let entry = Entry {
+            unwritten: Unwritten {
+                access,
+                count: 1,
+                first: time,
+                last: time,
             },
-        );
+            interval: Duration::ZERO,
+            _share: share,
+        };
+        self.entries.insert(id, entry);
         self.due.insert((now, id));
     }
 
@@ -223,13 +219,29 @@ mod tests {
     use super::*;
 
     fn read(tally: &mut Tally, user: &str, name: &str, now: Instant) {
-        tally.count(
-            &super::super::user(user),
-            AccessVerb::Read,
-            &Key::new("secrets", "shop", name),
-            "get",
-            (Time::from_s(1), now),
+        read_as(tally, super::super::user(user, None), name, now);
+    }
+
+    fn read_as(tally: &mut Tally, sender: Sender, name: &str, now: Instant) {
+        let secret = Key::new("secrets", "shop", name);
+        let access = Counted::new(sender, AccessVerb::Read, &secret, "get");
+        tally.count(access, Time::from_s(1), now);
+    }
+
+    #[test]
+    fn repeats_are_counted_for_each_credential() {
+        let (mut tally, now) = (Tally::new("s"), Instant::now());
+        for credential in ["JTI=a", "JTI=b", "JTI=a"] {
+            let sender = super::super::user("ann", Some(credential));
+            read_as(&mut tally, sender, "db", now);
+        }
+
+        let records = tally.take_all().into_iter();
+        let counts = BTreeMap::from_iter(
+            records.map(|it| (it.access.sender.credential.unwrap().to_string(), it.count)),
         );
+        let expected = [("JTI=a".to_owned(), 2), ("JTI=b".to_owned(), 1)];
+        assert_eq!(counts, BTreeMap::from(expected));
     }
 
     #[test]
@@ -262,14 +274,14 @@ mod tests {
         assert_eq!(
             records
                 .iter()
-                .filter(|record| record.verb == AccessVerb::Gap)
+                .filter(|record| record.access.verb == AccessVerb::Gap)
                 .count(),
             1
         );
         assert!(
             records
                 .iter()
-                .any(|record| record.key.name == "read secrets db")
+                .any(|record| record.access.keys[0].name == "read secrets db")
         );
     }
 }

@@ -4,7 +4,7 @@ use super::coverage::Start;
 use super::own_coverage::OwnCoverage;
 use super::tally::{Tally, Unwritten};
 use super::{AccessLog, Inner};
-use eventstore::{Cause, Intent, Time, VERSION_RETENTION};
+use eventstore::{Cause, Facts, Intent, Time, VERSION_RETENTION};
 use replica::membership::stored;
 use replica::{Draft, ProposeError, Replica, Request};
 use std::collections::VecDeque;
@@ -196,12 +196,25 @@ async fn propose(
     sent: Option<Request>,
 ) -> Option<(Unwritten, Option<Request>)> {
     let was_sent = sent.is_some();
-    let mut request =
-        sent.unwrap_or_else(|| replica.request(record.actor.clone(), Cause::default()));
-    let changes = vec![
-        stored::put(record.key.clone(), "Access", &record.record(replica.name())),
-        stored::remove(record.key.clone()),
-    ];
+    let sender = &record.access.sender;
+    let mut request = sent.unwrap_or_else(|| {
+        let facts = Facts {
+            credential: sender.credential.clone(),
+            ..Facts::default()
+        };
+        let cause = Cause {
+            facts: facts.into(),
+            ..Cause::default()
+        };
+        replica.request(sender.actor.clone(), cause)
+    });
+
+    let spec = record.record(replica.name());
+    let mut changes = Vec::new();
+    for key in &record.access.keys {
+        changes.push(stored::put(key.clone(), "Access", &spec));
+        changes.push(stored::remove(key.clone()));
+    }
     let draft = Draft::objects(
         Intent::Reconcile {
             what: "record an access".into(),

@@ -40,7 +40,7 @@ impl Point {
 }
 
 /// A state is wrong anywhere in a gap. A period that contains a whole gap is wrong only if changes were lost.
-fn affects(gap: &Gap, first: Point, last: Point) -> bool {
+pub(super) fn affects(gap: &Gap, first: Point, last: Point) -> bool {
     let has_begun = |point: Point| point.compare(gap.from).is_ge();
     let has_ended = |point: Point| gap.to.is_some_and(|to| point.compare(to).is_gt());
     has_begun(last) && !has_ended(first) && (gap.is_lossy || has_begun(first) || !has_ended(last))

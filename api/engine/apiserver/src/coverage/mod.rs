@@ -1,67 +1,65 @@
-//! Compares a question with the log's record of what was recorded, and names what the answer lacks. See docs/reference/audit.md.
-//!
-//! `changes` reads a mirror's gaps, and `access_log::coverage` the servers' own records. A period without a record is unknown, and never complete.
+//! Compares a question with a mirror's record of its scope and its gaps, and names what the answer lacks. See docs/reference/audit.md.
 
 mod changes;
 
 use eventstore::{Key, View};
 use protocol::{Unseen, UnseenReason};
 
-pub use crate::access_log::coverage::{AccessQuestion, MAX_DELAY_MS};
 pub use changes::{Point, gaps};
 
-use crate::access_log::coverage as accesses;
-use crate::registry::mirror::Origin;
+use crate::registry::mirror::{Gap, Origin};
 
 /// For each reason. The rest are counted.
 const MAX_NAMED: usize = 5;
 
-pub struct Question<'a> {
-    /// An empty part stands for all.
-    pub objects: &'a Key,
-    /// The first and the last moment, if it is about changes.
-    pub changes: Option<[Point; 2]>,
-    pub accesses: Option<&'a AccessQuestion>,
+/// What a mirror knows of its own recording.
+pub struct Recording {
+    pub origin: Origin,
+    /// The closed ones first, from the oldest.
+    pub gaps: Vec<Gap>,
 }
 
-/// Grouped by reason.
-pub fn missing(view: &View, question: &Question) -> Vec<Unseen> {
-    let origin = Origin::of(view);
-    let mut all = Vec::new();
-    let mut add = |reason: UnseenReason, mut parts: Vec<String>| {
-        if parts.len() > MAX_NAMED {
-            let more = parts.drain(MAX_NAMED..).count();
-            parts.push(format!("{more} more"));
-        }
-        all.extend(parts.into_iter().map(|what| Unseen {
-            reason: reason.clone(),
-            what,
-        }));
-    };
-    let accesses = question.accesses.map(|it| accesses::missing(view, it));
-    let accesses = accesses.unwrap_or_default();
-    let mut lost = Vec::new();
-    if let Some(origin) = &origin {
-        let mut outside = Vec::new();
-        if let Some(period) = question.changes {
-            outside = origin.scope.missing(question.objects);
-            let gaps = gaps(view, question.objects, &[period]).into_iter();
-            // The changes of any other gap were only recorded late.
-            let gaps = gaps.filter(|gap| gap.is_lossy || gap.to.is_none());
-            lost.extend(gaps.map(|gap| match gap.to {
-                Some((to, _)) => format!("changes from {} to {to}", gap.from.0),
-                None => format!("changes since {}", gap.from.0),
-            }));
-            lost.extend(origin.omitted_of(&question.objects.resource).cloned());
-        }
-        if question.accesses.is_some() {
-            outside.push("accesses and refusals in its source".to_owned());
-        }
-        add(UnseenReason::Scope, outside);
+impl Recording {
+    /// None unless the state is a mirror's.
+    pub fn of(view: &View) -> Option<Self> {
+        Some(Self {
+            origin: Origin::of(view)?,
+            gaps: Gap::all(view).collect(),
+        })
     }
-    lost.extend(accesses.lost);
-    add(UnseenReason::Gap, lost);
-    add(UnseenReason::Unrecorded, accesses.turned_off);
-    add(UnseenReason::Unknown, Vec::from_iter(accesses.unknown));
-    all
+
+    /// The gaps in which changes of these objects may be missing. Those of any other gap were only recorded late.
+    pub fn lossy_gaps(&self, objects: &Key, [first, last]: [Point; 2]) -> Vec<&Gap> {
+        let lossy = self.gaps.iter().filter(|it| it.is_lossy || it.to.is_none());
+        lossy
+            .filter(|gap| gap.overlaps(objects) && changes::affects(gap, first, last))
+            .collect()
+    }
+
+    /// An empty part of `objects` stands for all.
+    pub fn missing(&self, objects: &Key, period: [Point; 2]) -> Vec<Unseen> {
+        let gaps = self.lossy_gaps(objects, period).into_iter();
+        let mut lost = Vec::from_iter(gaps.map(|gap| match gap.to {
+            Some((to, _)) => format!("changes from {} to {to}", gap.from.0),
+            None => format!("changes since {}", gap.from.0),
+        }));
+        lost.extend(self.origin.omitted_of(&objects.resource).cloned());
+
+        let mut all = unseen(&UnseenReason::Scope, self.origin.scope.missing(objects));
+        all.extend(unseen(&UnseenReason::Gap, lost));
+        all
+    }
+}
+
+/// Names the first few parts, and counts the others.
+pub fn unseen(reason: &UnseenReason, mut parts: Vec<String>) -> Vec<Unseen> {
+    if parts.len() > MAX_NAMED {
+        let more = parts.drain(MAX_NAMED..).count();
+        parts.push(format!("{more} more"));
+    }
+    let all = parts.into_iter().map(|what| Unseen {
+        reason: reason.clone(),
+        what,
+    });
+    all.collect()
 }

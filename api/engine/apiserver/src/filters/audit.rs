@@ -1,10 +1,13 @@
-//! Follows one request through its stages, for the audit log. A request that is not recorded costs no allocation.
+//! Follows one request through its stages, for the audit log and for the refusals in history. A request that is not recorded costs no allocation.
 
 mod bodies;
+mod refusal;
 
-use crate::audit::{Audit, Event, Level, REFUSED_BY, Stage};
+use crate::audit::{Audit, Event, Level, Stage};
+use crate::filters::authentication::Identity;
 use crate::filters::own_routes;
 use crate::filters::requester::Annotations;
+use crate::request::Caller;
 use crate::request::headers::text;
 use crate::request::request_info::RequestInfo;
 use crate::response::{Body, Reply};
@@ -34,14 +37,10 @@ pub(crate) struct Observed<'a> {
     pub parts: &'a Parts,
     pub info: &'a RequestInfo,
     pub access: &'a Access,
-    pub address: IpAddr,
+    pub caller: &'a Caller,
     pub audit_id: &'a str,
     pub started: Instant,
-    /// None if authentication failed.
-    pub user: Option<&'a User>,
-    pub impersonated: Option<&'a User>,
-    /// The verb that allowed a constrained impersonation.
-    pub constraint: Option<&'a str>,
+    pub identity: &'a Identity,
     pub annotations: &'a Annotations,
     pub decision: OnceLock<Decision>,
     pub body: OnceLock<Bytes>,
@@ -64,7 +63,7 @@ impl Observed<'_> {
     pub fn received(&self) -> Option<Box<Record>> {
         let policy = self.api.security.audit.policy.as_ref()?;
         let access = self.audited_access();
-        let rule = policy.rule_for(self.user, &access);
+        let rule = policy.rule_for(self.identity.authenticated.as_ref(), &access);
         let rule = rule.filter(|rule| rule.level != Level::None)?;
         let mut record = self.record(&access, rule.level);
         record.omit_stages.clone_from(&rule.omit_stages);
@@ -80,16 +79,12 @@ impl Observed<'_> {
         reply: &mut Reply,
         error: Option<&StatusError>,
     ) -> Option<Box<Record>> {
-        let is_refused = error.is_some_and(|error| {
-            let annotations = self.annotations.lock();
-            let annotations = annotations.unwrap_or_else(PoisonError::into_inner);
-            matches!(error.code, 401 | 403)
-                || annotations.contains_key(REFUSED_BY)
-                || matches!(
-                    self.decision.get(),
-                    Some(Decision::Error(_) | Decision::Unconfirmed(_))
-                )
-        });
+        let refused = error.and_then(|error| Some((error, self.refused_by(error)?)));
+        let is_refused = refused.is_some();
+        if let Some((error, by)) = refused {
+            self.record_in_history(error, by);
+        }
+
         let refusal = || is_refused.then(|| self.record(&self.audited_access(), Level::Metadata));
         let mut record = record.or_else(refusal)?;
         if is_refused {
@@ -103,6 +98,13 @@ impl Observed<'_> {
             record.add_response(reply);
         }
         Some(record)
+    }
+
+    /// Marks the request as kube-apiserver does, so that the usual check before an upgrade finds its client.
+    pub fn mark_deprecated(&self) {
+        let annotations = self.annotations.lock();
+        let mut annotations = annotations.unwrap_or_else(PoisonError::into_inner);
+        annotations.insert("k8s.io/deprecated".to_owned(), "true".to_owned());
     }
 
     /// A route of Reckon's that is no resource of its own is recorded by its path, not by the right that it borrows.
@@ -127,18 +129,23 @@ impl Observed<'_> {
                 "apiVersion": access.version, "subresource": access.subresource,
             })
         });
-        let constraint = self.constraint;
+        let identity = self.identity;
+        let (sender, constraint) = (identity.authenticated.as_ref(), &identity.constraint);
+        let acting = identity.user.as_ref().ok();
+        let impersonated = acting.filter(|user| user.impersonator.is_some());
         let event = Event {
             level,
             audit_id: shortened(self.audit_id),
             request_uri: shortened(&without_tokens(&self.parts.uri)),
             verb: access.verb.clone(),
-            user: self.user.map_or(json!({}), User::to_value),
-            impersonated_user: json!(self.impersonated.map(User::to_value)),
+            user: sender.map_or(json!({}), User::to_value),
+            impersonated_user: json!(impersonated.map(User::to_value)),
             authentication_metadata: json!(
-                constraint.map(|it| json!({"impersonationConstraint": it}))
+                constraint
+                    .as_ref()
+                    .map(|it| json!({"impersonationConstraint": it}))
             ),
-            source_ips: Some(source_addresses(headers, self.address)),
+            source_ips: Some(source_addresses(headers, self.caller.address.ip())),
             user_agent: shortened(&text(headers, header::USER_AGENT)),
             object_ref: json!(reference),
             request_received_timestamp: received.micro(),

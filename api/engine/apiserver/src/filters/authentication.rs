@@ -4,7 +4,7 @@
 
 use super::{authorization, front_proxy, impersonation};
 use crate::authentication_settings::AuthenticationSettings;
-use crate::filters::bearer;
+use crate::filters::bearer::{self, TokenError};
 use crate::request::request_info::RequestInfo;
 use crate::request::{Caller, User};
 use crate::state::ApiState;
@@ -36,6 +36,10 @@ pub(crate) struct Identity {
     pub user: Result<User, StatusError>,
     /// The verb that allowed a constrained impersonation.
     pub constraint: Option<String>,
+    /// After a 401: why the credentials were not accepted.
+    pub failure: Option<TokenError>,
+    /// The user that the headers asked for, if that was refused.
+    pub refused_impersonation: Option<String>,
 }
 
 /// Also removes all credentials and identity headers, so that no handler can pass them on.
@@ -50,10 +54,11 @@ pub(crate) async fn identify(
     let found = authenticate(api, caller, headers).await;
     let wanted = impersonation::requested(headers);
     remove_identity_headers(settings, headers);
-    let mut constraint = None;
+    let (mut constraint, mut failure, mut refused_impersonation) = (None, None, None);
     let (authenticated, user) = match (found, wanted) {
-        (Err(why), _) => {
-            log_failure(api, caller, &why);
+        (Err(error), _) => {
+            log_failure(api, caller, &error.message);
+            failure = Some(error);
             (None, Err(StatusError::unauthorized()))
         }
         (Ok(None), _) if settings.refuses_anonymous && !is_join(info) => {
@@ -66,7 +71,9 @@ pub(crate) async fn identify(
         (Ok(Some(real)), Err(error)) => (Some(real), Err(error)),
         (Ok(Some(real)), Ok(None)) => (Some(real.clone()), Ok(real)),
         (Ok(Some(real)), Ok(Some(wanted))) => {
+            let name = wanted.name.clone();
             let allowed = Box::pin(impersonation::authorize(api, &real, wanted, access)).await;
+            refused_impersonation = allowed.is_err().then_some(name);
             let user = allowed.map(|(user, verb)| {
                 constraint = verb;
                 user
@@ -78,6 +85,8 @@ pub(crate) async fn identify(
         authenticated,
         user,
         constraint,
+        failure,
+        refused_impersonation,
     }
 }
 
@@ -86,29 +95,40 @@ pub async fn authenticate(
     api: &ApiState,
     caller: &Caller,
     headers: &HeaderMap,
-) -> Result<Option<User>, String> {
+) -> Result<Option<User>, TokenError> {
     let mut failure = None;
     if let Some(name) = &caller.front_proxy {
         match front_proxy::user(&api.security.authentication.front_proxy, name, headers) {
             Ok(user) => return Ok(Some(with_default_group(user))),
-            Err(why) => failure = Some(why),
+            Err(why) => failure = Some(TokenError::from(why)),
         }
     }
     if let Some(user) = certificate_user(caller)? {
         return Ok(Some(user));
     }
-    let Some(token) = bearer_token(headers)? else {
+    let Some(token) = bearer_token(headers).map_err(str::to_owned)? else {
         return failure.map_or(Ok(None), Err);
     };
     match bearer::authenticate(&api.security.tokens, &token, &[]).await {
         Ok(found) => Ok(Some(with_default_group(found.user))),
-        Err(errors) if errors.is_empty() => Err("invalid bearer token".to_owned()),
-        Err(errors) => Err(format!("invalid bearer token: {}", errors.join("; "))),
+        Err(errors) => Err(invalid_token(errors)),
     }
 }
 
+/// The error of the authenticator that has verified the signature, or else those of all.
+fn invalid_token(mut errors: Vec<TokenError>) -> TokenError {
+    if let Some(index) = errors.iter().position(|error| error.holder.is_some()) {
+        return errors.swap_remove(index);
+    }
+    if errors.is_empty() {
+        return "invalid bearer token".to_owned().into();
+    }
+    let messages = Vec::from_iter(errors.into_iter().map(|error| error.message));
+    format!("invalid bearer token: {}", messages.join("; ")).into()
+}
+
 /// The common name is the user, and each organization a group.
-pub(super) fn certificate_user(caller: &Caller) -> Result<Option<User>, String> {
+pub(crate) fn certificate_user(caller: &Caller) -> Result<Option<User>, String> {
     let Some(certificate) = &caller.certificate else {
         return Ok(None);
     };

@@ -145,45 +145,7 @@ pub fn forbidden(user: &User, asked: &Access, decision: &Decision) -> StatusErro
     StatusError::forbidden(&asked.group, &asked.resource, &asked.name, &text)
 }
 
-/// Like `forbidden`, for a whole request. The record has no object's name, so that repeats are counted together.
-pub(crate) fn refuse(
-    api: &ApiState,
-    user: &User,
-    asked: &Access,
-    decision: &Decision,
-) -> StatusError {
-    let error = forbidden(user, asked, decision);
-    if error.code == 403 {
-        api.registry().access_log().denied(
-            user,
-            &existing_scope(api, asked),
-            &format!("403: cannot {} {}", asked.verb, describe(asked)),
-        );
-    }
-    error
-}
-
-/// The resource and the namespace that were asked for, as far as they exist, so that a refused caller cannot fill the search index.
-fn existing_scope(api: &ApiState, asked: &Access) -> eventstore::Key {
-    let resource = match asked.group.as_str() {
-        "" => asked.resource.clone(),
-        group => format!("{group}/{}", asked.resource),
-    };
-    let is_served = api.catalogs().current().by_resource(&resource).is_some();
-    let namespace = eventstore::Key::namespace_object(asked.namespace.as_str());
-    let has_namespace = api.replica().view().get(&namespace).is_some();
-    eventstore::Key::new(
-        if is_served { resource.as_str() } else { "" },
-        if has_namespace {
-            asked.namespace.as_str()
-        } else {
-            ""
-        },
-        "",
-    )
-}
-
-fn describe(asked: &Access) -> String {
+pub(super) fn describe(asked: &Access) -> String {
     if !asked.path.is_empty() {
         return format!("path {}", go_quote(&asked.path));
     }

@@ -11,6 +11,7 @@ pub mod mirror;
 pub mod own_routes;
 pub(crate) mod past;
 pub(crate) mod requester;
+pub mod revoked;
 
 pub use crate::bearer;
 pub use authentication::authenticate;

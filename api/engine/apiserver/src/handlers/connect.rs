@@ -108,7 +108,7 @@ async fn stream(
         return Err(StatusError::bad_request("Upgrade request required"));
     }
     let tunnel = open(call, to).await?;
-    access_log.record(&call.request().actor, verb, &target.key(), &detail);
+    access_log.record(&call.sender(), verb, &target.key(), &detail);
     let response = forward::send("the pod", tunnel, request, "/").await?;
     let code = response.status().as_u16();
     if code == 101 {
@@ -253,7 +253,7 @@ fn record_kubelet_stream(call: &RequestContext, target: &Target) {
     let pod = eventstore::Key::new("pods", namespace, pod);
     if call.replica().view().get(&pod).is_some() {
         call.registry().access_log().record(
-            &call.request().actor,
+            &call.sender(),
             verb,
             &pod,
             "requested through the node proxy",

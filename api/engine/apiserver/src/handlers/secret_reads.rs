@@ -1,9 +1,9 @@
 //! Tells the access history which Secrets a response of the Kubernetes API shows the values of.
 
-use crate::access_log::AccessLog;
+use crate::access_log::{AccessLog, Sender};
 use crate::request::negotiate::Form;
 use crate::request::{RequestContext, Target};
-use eventstore::{Actor, Key, Object};
+use eventstore::{Key, Object};
 use kinds::table::IncludeObject;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ const COPY: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 pub(super) struct SecretReads {
     log: AccessLog,
-    actor: Actor,
+    sender: Sender,
     route: String,
     shown: IncludeObject,
 }
@@ -44,7 +44,7 @@ impl SecretReads {
         );
         Some(Self {
             log: call.registry().access_log().clone(),
-            actor: call.request().actor,
+            sender: call.sender(),
             route,
             shown,
         })
@@ -61,6 +61,6 @@ impl SecretReads {
     }
 
     pub fn record_keys<'a>(&self, keys: impl IntoIterator<Item = &'a Key>) {
-        self.log.read(&self.actor, keys, &self.route);
+        self.log.read(&self.sender, keys, &self.route);
     }
 }

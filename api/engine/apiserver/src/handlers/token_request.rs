@@ -58,7 +58,7 @@ pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         issued.audiences.join(", ")
     );
     call.registry().access_log().record(
-        &call.request().actor,
+        &call.sender(),
         protocol::AccessVerb::Issue,
         &account.key,
         &detail,

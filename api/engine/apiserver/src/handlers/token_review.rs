@@ -22,7 +22,10 @@ pub(super) async fn status(call: &RequestContext, review: &Value) -> Result<Valu
     let named: Vec<String> = named.map(|audience| text(audience).to_owned()).collect();
     let found = match bearer::authenticate(&security.tokens, token, &named).await {
         Ok(found) => found,
-        Err(errors) => return Ok(refused(&errors)),
+        Err(errors) => {
+            let messages = Vec::from_iter(errors.into_iter().map(|error| error.message));
+            return Ok(refused(&messages));
+        }
     };
     // A token that names no audience is only for the API server.
     let or_own = |list: Vec<String>| if list.is_empty() { own.clone() } else { list };

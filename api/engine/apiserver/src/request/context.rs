@@ -4,6 +4,7 @@ use super::headers::text;
 use super::negotiate::{Accept, Endpoint};
 use super::request_info::RequestInfo;
 use super::{Query, User};
+use crate::access_log::Sender;
 use crate::registry::Registry;
 use crate::state::ApiState;
 use bytes::Bytes;
@@ -79,6 +80,15 @@ impl RequestContext {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
+    }
+
+    /// For the records of the request's accesses.
+    pub fn sender(&self) -> Sender {
+        let request = self.request();
+        Sender {
+            credential: request.cause.facts.read().credential,
+            actor: request.actor,
+        }
     }
 
     pub fn put_request(&self, request: Request) {

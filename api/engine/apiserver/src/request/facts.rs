@@ -1,30 +1,35 @@
-//! What a client says about its write: the kubectl command that it belongs to (KEP-859), and its field manager.
+//! The facts of a request: its credential, the kubectl command that it belongs to (KEP-859), and its field manager.
 
 use eventstore::{Facts, Text};
-use http::{Method, Request};
+use http::Method;
+use http::request::Parts;
+use types::access::User;
 
 use super::query::Query;
 
 /// As Kubernetes limits a field manager. A longer text is not recorded.
 const MAX_BYTES: usize = 128;
 
-pub(crate) fn of<B>(request: &Request<B>) -> Facts {
-    if request.method() == Method::GET {
-        return Facts::default();
+/// `sender` is the authenticated user, before any impersonation.
+pub(crate) fn of(request: &Parts, query: &Query, sender: Option<&User>) -> Facts {
+    let credential = sender.and_then(User::credential_id);
+    let credential = credential.filter(|id| id.len() <= Facts::MAX_CREDENTIAL_BYTES);
+    let mut facts = Facts {
+        credential: credential.map(Text::from),
+        ..Facts::default()
+    };
+    if request.method == Method::GET {
+        return facts;
     }
-    let header = |name: &str| request.headers().get(name)?.to_str().ok();
+
+    let header = |name: &str| request.headers.get(name)?.to_str().ok();
     let short = |text: &str| {
         (1..=MAX_BYTES)
             .contains(&text.len())
             .then(|| Text::from(text))
     };
-    Facts {
-        session: header("kubectl-session").and_then(|id| id.parse().ok()),
-        command: header("kubectl-command").and_then(short),
-        manager: request
-            .uri()
-            .query()
-            .and_then(|query| short(Query::parse(query).text("fieldManager"))),
-        ..Facts::default()
-    }
+    facts.session = header("kubectl-session").and_then(|id| id.parse().ok());
+    facts.command = header("kubectl-command").and_then(short);
+    facts.manager = short(query.text("fieldManager"));
+    facts
 }

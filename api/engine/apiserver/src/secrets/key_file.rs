@@ -51,7 +51,7 @@ impl KeyFile {
 
     pub fn text(&self) -> Result<Zeroizing<String>, String> {
         let text = match self {
-            Self::Path(path) => std::fs::read_to_string(path),
+            Self::Path(path) => text_file::read_to_string(path),
             Self::Text(text) => Ok(text.clone()),
         };
         text.map(Zeroizing::new)

@@ -6,7 +6,7 @@
 use super::ServiceAccounts;
 use super::cache::TokenDigest;
 use super::verified::{Refusal, Verified, has_own_issuer};
-use crate::bearer::{Authenticated, TokenAuthenticator};
+use crate::bearer::{Authenticated, TokenAuthenticator, TokenError};
 use async_trait::async_trait;
 use eventstore::View;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -23,7 +23,7 @@ impl TokenAuthenticator for ServiceAccounts {
         &self,
         token: &str,
         audiences: &[String],
-    ) -> Result<Option<Authenticated>, String> {
+    ) -> Result<Option<Authenticated>, TokenError> {
         let mut digest = TokenDigest::default();
         let sha256 = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, token.as_bytes());
         digest.copy_from_slice(sha256.as_ref());
@@ -31,8 +31,6 @@ impl TokenAuthenticator for ServiceAccounts {
         if verified.is_none() && !has_own_issuer(token, &self.settings) {
             return Ok(None);
         }
-        // A TokenReview for another audience is no request to this API.
-        let is_for_the_api = audiences.is_empty();
         let audiences = match audiences {
             [] => self.settings.own_audiences(),
             named => named,
@@ -46,15 +44,10 @@ impl TokenAuthenticator for ServiceAccounts {
             invalid @ Err(Refusal::Invalid(_)) => invalid,
             Ok(_) | Err(Refusal::ByState(_)) => check(&Box::pin(self.catch_up()).await?),
         };
-        let checked = checked.map(Some).map_err(Refusal::into_message);
-        if let (Err(why), Some(verified), true) = (&checked, verified, is_for_the_api) {
-            self.registry.access_log().denied(
-                &verified.user,
-                &eventstore::Key::new("", "", ""),
-                &format!("401: {why}"),
-            );
-        }
-        checked
+        checked.map(Some).map_err(|refusal| TokenError {
+            message: refusal.into_message(),
+            holder: verified.map(|it| Box::new(it.user.clone())),
+        })
     }
 }
 

@@ -43,7 +43,7 @@ impl Sources {
         for (flag, path) in &self.settings.file_flags {
             let fits =
                 std::fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() <= MAX_FILE_BYTES);
-            if fits && let Ok(text) = std::fs::read_to_string(path) {
+            if fits && let Ok(text) = text_file::read_to_string(path) {
                 files.insert(flag.clone(), text);
             }
         }
@@ -81,7 +81,7 @@ impl Sources {
         if !path.exists() {
             return Ok(None);
         }
-        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
+        let text = text_file::read_to_string(&path).map_err(|error| error.to_string());
         let key = text.and_then(|text| super::key::validate(&text));
         key.map(Some)
             .map_err(|why| format!("{}: {why}", path.display()))

@@ -19,10 +19,20 @@ impl Filter {
         !self.access.is_empty()
             && matches!(&*group.resource, Group::ACCESS | "")
             && (group.namespace.is_empty()
-                || (is_writer && covers(&group.namespace, &self.namespace)))
+                || (is_writer
+                    && (self.is_of_namespaces() || covers(&group.namespace, &self.namespace))))
+    }
+
+    /// A request for a Namespace is authorized, and so recorded, in the namespace of that name.
+    fn is_of_namespaces(&self) -> bool {
+        self.resource.as_deref() == Some("namespaces")
     }
 
     fn matches_accessed(&self, object: &Key) -> bool {
+        if self.is_of_namespaces() {
+            return object.resource == "namespaces" && covers(&object.namespace, &self.name);
+        }
+
         let is_everywhere = object.namespace.is_empty() && object.resource == "secrets";
         self.resource
             .as_ref()
@@ -41,55 +51,84 @@ fn covers(recorded: &Text, wanted: &Option<Text>) -> bool {
     recorded.is_empty() || wanted.as_ref().is_none_or(|wanted| wanted == recorded)
 }
 
-/// The change that holds the event's record, if it has one.
-pub(super) fn record_of(event: &Envelope) -> Option<&ChangeRecord> {
+/// Whether the event is the record of an access, or of a user's certificate.
+pub(super) fn is_record(event: &Envelope) -> bool {
     match event.happened.changes() {
-        [record, _] if record.key.resource == Group::ACCESS => Some(record),
-        [record]
-            if record.key.resource == UserCertificate::RESOURCE
+        [record] => {
+            record.key.resource == UserCertificate::RESOURCE
                 && record.hash.is_some()
-                && matches!(event.actor, Actor::User { .. }) =>
-        {
-            Some(record)
+                && matches!(event.actor, Actor::User { .. })
         }
-        _ => None,
+        [record, ..] => record.key.resource == Group::ACCESS,
+        [] => false,
     }
 }
 
-/// Every search of accesses lists every gap, because the lost records might have matched.
+/// An access has one row, although the refusal of a service account is filed both under what it asked for and under the account.
 pub(super) fn item(
     store: &Store,
     viewer: &Viewer,
     search: &Search,
     event: &Envelope,
-    record: &ChangeRecord,
 ) -> Result<Option<Change>, ReadError> {
     let filter = &search.filter;
-    let Some((verb, object)) = access_log::subject(&record.key) else {
-        if !search.period.has(event) {
+    let records = event.happened.changes().iter();
+    for (index, record) in records.filter(|it| it.hash.is_some()).enumerate() {
+        let Some((verb, mut object)) = access_log::subject(&record.key) else {
+            if !search.period.has(event) {
+                return Ok(None);
+            }
+            return certificate(store, viewer, filter, event, record);
+        };
+        // Every search of accesses lists every gap, because the lost records might have matched.
+        if verb == AccessVerb::Gap.as_str() && !filter.access.is_empty() {
+            return Ok(row(viewer, search, event, &object, spec(store, record)?));
+        }
+
+        let is_wanted = filter.access.iter().any(|wanted| wanted.as_str() == verb)
+            && filter.matches_actor(&event.actor)
+            && filter.matches_credential(event);
+        if !is_wanted {
             return Ok(None);
         }
-        return certificate(store, viewer, filter, event, record);
-    };
-    let is_gap = verb == AccessVerb::Gap.as_str() && !filter.access.is_empty();
-    let is_wanted = filter.access.iter().any(|wanted| wanted.as_str() == verb)
-        && filter.matches_actor(&event.actor)
-        && filter.matches_accessed(&object);
-    if !(is_gap
-        || (is_wanted
-            && viewer.audits(&object.namespace)
-            && viewer.sees_at(&object, record.revision)))
-    {
-        return Ok(None);
+        let (filed, mut access) = (object.clone(), None);
+        // The key of a refusal leaves out a kind or a namespace that does not exist.
+        let is_partial = object.resource.is_empty() || object.namespace.is_empty();
+        if index == 0 && is_partial && verb == AccessVerb::Denied.as_str() {
+            let record: &AccessRecord = access.insert(spec(store, record)?);
+            if let Some(asked) = &record.refusal {
+                object = Key::new(asked.resource.as_str(), asked.namespace.as_str(), "");
+            }
+        }
+
+        if filter.matches_accessed(&object)
+            && viewer.audits(&filed.namespace)
+            && viewer.sees_at(&filed, record.revision)
+        {
+            let access = access.map_or_else(|| spec(store, record), Ok)?;
+            return Ok(row(viewer, search, event, &object, access));
+        }
     }
-    let access: AccessRecord = spec(store, record)?;
+    Ok(None)
+}
+
+/// None if the access is outside the search's period.
+fn row(
+    viewer: &Viewer,
+    search: &Search,
+    event: &Envelope,
+    object: &Key,
+    access: AccessRecord,
+) -> Option<Change> {
+    let verb = access.verb.as_str();
     let time = |text: &str| Time::parse(text).unwrap_or(event.time);
     if !search
         .period
         .overlaps(time(&access.first), time(&access.last))
     {
-        return Ok(None);
+        return None;
     }
+
     let mut item = item::of_event(viewer, event, Verb::Create, event.last);
     item.event.source_time = Some(SourceTime {
         earliest: access.first.clone(),
@@ -103,13 +142,13 @@ pub(super) fn item(
             access.detail, access.first, access.last
         ),
     };
-    let key = (!object.resource.is_empty()).then(|| (&object).into());
-    Ok(Some(Change {
+    let key = (!object.resource.is_empty()).then(|| object.into());
+    Some(Change {
         verb: Some(verb.to_owned()),
         key,
         access: Some(access),
         ..item
-    }))
+    })
 }
 
 /// It is listed among the changes too.
@@ -125,6 +164,7 @@ fn certificate(
     if !(is_verb
         && viewer.sees_everything()
         && filter.matches_actor(&event.actor)
+        && filter.matches_credential(event)
         && filter.matches_without_object(event))
     {
         return Ok(None);
@@ -141,6 +181,7 @@ fn certificate(
         first: time.clone(),
         last: time,
         server: String::new(),
+        refusal: None,
     });
     Ok(Some(item))
 }

@@ -41,7 +41,6 @@ pub(crate) fn find(
         objects: true,
         managers: false,
         period: Period::default(),
-        accesses: None,
     };
     let mut rest = Revisions {
         from: *revisions.start(),

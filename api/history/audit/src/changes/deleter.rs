@@ -3,7 +3,7 @@
 //!
 //! It reads the owner's history and not the event's cause, which is only the change that woke the controller and may be anyone's.
 
-use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Time};
+use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Text, Time};
 use eventstore_disk::Verb;
 use eventstore_disk::{ReadError, Store};
 use kinds::catalog::Catalog;
@@ -23,6 +23,7 @@ pub struct Deletion {
     pub revision: u64,
     pub time: Time,
     pub actor: Actor,
+    pub credential: Option<Text>,
     intent: Intent,
     pub record: ChangeRecord,
 }
@@ -133,6 +134,7 @@ impl<'a> Deleters<'a> {
                             revision: event.last,
                             time: event.time,
                             actor: event.actor.clone(),
+                            credential: event.cause.facts.read().credential,
                             intent: event.intent.clone(),
                             record: record.clone(),
                         });

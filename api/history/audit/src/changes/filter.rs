@@ -16,6 +16,7 @@ pub struct Filter {
     pub namespace: Option<Text>,
     pub name: Option<Text>,
     pub user: Option<Text>,
+    pub credential: Option<Text>,
     /// Empty if only accesses are searched.
     pub verbs: Vec<Verb>,
     pub labels: Option<LabelSelector>,
@@ -56,6 +57,10 @@ impl Filter {
             .is_none_or(|wanted| actor.name() == wanted || actor.impersonator() == Some(wanted))
     }
 
+    pub fn matches_credential(&self, event: &Envelope) -> bool {
+        self.credential.is_none() || self.credential == event.cause.facts.read().credential
+    }
+
     pub fn matches_verb(&self, verb: Verb) -> bool {
         self.verbs.iter().any(|wanted| wanted.includes(verb))
     }
@@ -71,7 +76,7 @@ impl Filter {
                 || (is(&self.namespace, &key.name) && is_the_namespace()))
     }
 
-    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels, a field or a commit,
+    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels, a field, a commit or a credential,
     /// or the group has no writer, because a mirror may have learned that later.
     pub fn matches_group(&self, group: &Group) -> bool {
         let is = |wanted: &Option<Text>, text: &str| wanted.as_ref().is_none_or(|it| it == text);
@@ -80,7 +85,10 @@ impl Filter {
             || group.writer.is_empty();
         let is_namespace = is(&self.namespace, &group.namespace)
             || (group.resource == "namespaces" && is(&self.namespace, ""));
+        // Only a user's request has a credential.
+        let is_request = matches!(group.origin, Origin::User | Origin::Routine);
         is_writer
+            && (is_request || self.credential.is_none())
             && is_namespace
             && is(&self.resource, &group.resource)
             && self.matches_verb(group.verb)

@@ -96,6 +96,7 @@ impl Scan<'_> {
             unseen.is_some_and(|found| found.held_name_after(revisions.start().saturating_sub(1)));
         if filter.name.is_some()
             || filter.needs_objects()
+            || filter.credential.is_some()
             || (filter.user.is_some() && group.writer.is_empty())
             || may_be_unseen
             || (period.late_to > 0 && period.is_past_end(*revisions.end()))

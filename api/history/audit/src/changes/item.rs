@@ -41,7 +41,10 @@ impl Item<'_> {
             deleted_by: deleted_by.map(|deletion| protocol::Deletion {
                 revision: deletion.revision,
                 time: deletion.time.milli(),
-                actor: event_json::actor(&viewer.author(deletion.revision, &deletion.actor)),
+                actor: protocol::Actor {
+                    credential: deletion.credential.as_ref().map(ToString::to_string),
+                    ..event_json::actor(&viewer.author(deletion.revision, &deletion.actor))
+                },
                 key: (&deletion.record.key).into(),
             }),
             object: self.object,

@@ -5,6 +5,7 @@
 
 mod access;
 pub(crate) mod all;
+mod binding;
 mod coverage;
 pub mod deleter;
 mod field;
@@ -18,6 +19,7 @@ mod range;
 mod request;
 mod scan;
 
+use crate::coverage::Statement;
 use crate::viewer::Viewer;
 use apiserver::access_log::flush;
 use apiserver::request::RequestContext;
@@ -28,21 +30,32 @@ use period::Period;
 use range::Revisions;
 use request::Search;
 pub use request::parse_verb;
+use std::collections::BTreeSet;
 use types::error::StatusError;
 
 pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let mut search = Search::parse(call)?;
     search.authorize(viewer).await?;
-    if !search.filter.access.is_empty() && !search.follow && call.query.text("continue").is_empty()
-    {
-        let flushed = flush::all(call.registry().access_log(), call.replica()).await;
-        search.accesses = Some(coverage::accesses(call, flushed));
+
+    let is_first_page = call.query.text("continue").is_empty();
+    let now = call.replica().now();
+    let mut flushed = BTreeSet::new();
+    if is_first_page && !search.filter.access.is_empty() {
+        flushed = flush::all(call.registry().access_log(), call.replica()).await;
     }
     let view = call.replica().linearizable(call.deadline).await;
     let view = view.map_err(|error| unavailable(&error))?;
+
     search.period = Period::of(call, &search.filter, &view)?;
     let revisions = Revisions::of(call, &search, &view)?;
-    let page = scan::page(call, viewer, &search, revisions)?;
+    let mut page = scan::page(call, viewer, &search, revisions)?;
+    if is_first_page {
+        let question = coverage::question(call, &search, &view, revisions, (flushed, now));
+        let mut statement = Statement::default();
+        statement.add(call, &question)?;
+        page.coverage = Some(statement.finish(&mut page.unseen));
+    }
+
     if search.follow {
         return Ok(follow::stream(call, search, page));
     }

@@ -2,7 +2,8 @@
 //!
 //! An access, or a mirror's change, is written some time after that. So the search goes on past the period's end, for those records alone.
 
-use apiserver::coverage::{self, MAX_DELAY_MS, Point};
+use apiserver::access_log::coverage::MAX_DELAY_MS;
+use apiserver::coverage::{self, Point};
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Envelope, Key, Time, View};

@@ -3,6 +3,7 @@
 //! A time is found by binary search, so no event outside the range is scanned.
 
 use super::request::Search;
+use crate::coverage::time_of;
 use crate::query::check_not_far_ahead;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
@@ -57,7 +58,7 @@ impl Revisions {
             return Err(StatusError::bad_request("since is later than until"));
         }
         let pruned = |name: &str, error: ReadError| match error {
-            ReadError::Compacted { horizon, .. } => before_horizon(name, horizon),
+            ReadError::Compacted { horizon, .. } => before_horizon(replica, name, horizon),
             other => past_error(other),
         };
         let from = match since {
@@ -100,9 +101,10 @@ impl Revisions {
 }
 
 /// 410 for a search that reaches into pruned history. `what` is the part of the request that does.
-pub(super) fn before_horizon(what: &str, horizon: u64) -> StatusError {
+pub(super) fn before_horizon(replica: &Replica, what: &str, horizon: u64) -> StatusError {
+    let time = time_of(replica.store(), horizon).milli();
     StatusError::expired(format!(
-        "{what} lies before the horizon {horizon}: older history has been pruned; search from revision {horizon} or later"
+        "{what} lies before the horizon {horizon}: history before {time} has been pruned; search from revision {horizon} or later"
     ))
 }
 

@@ -5,8 +5,8 @@ use super::filter::Filter;
 use super::period::Period;
 use crate::query::{kind, number};
 use crate::viewer::Viewer;
-use apiserver::coverage::AccessQuestion;
 use apiserver::request::RequestContext;
+use eventstore::{Facts, Text};
 use eventstore_disk::Verb;
 use protocol::AccessVerb;
 use protocol::routes::SEARCH;
@@ -32,8 +32,6 @@ pub(super) struct Search {
     /// Whether each item names the manager of Argo CD or Flux that made it.
     pub managers: bool,
     pub period: Period,
-    /// On the first page of a search of accesses.
-    pub accesses: Option<AccessQuestion>,
 }
 
 impl Search {
@@ -76,7 +74,6 @@ impl Search {
             objects: query.flag("objects"),
             managers: true,
             period: Period::default(),
-            accesses: None,
         })
     }
 
@@ -117,7 +114,6 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
     for verb in verbs.filter(|verb| !verb.is_empty()) {
         match AccessVerb::SEARCHED
             .into_iter()
-            .chain([AccessVerb::Denied])
             .find(|known| known.as_str().eq_ignore_ascii_case(verb))
         {
             Some(verb) => access.push(verb),
@@ -144,14 +140,15 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
     let labels = labels
         .map_err(|error| StatusError::bad_request(format!("invalid label selector: {error}")))?;
     let field = given("field").map(FieldPath::parse).transpose()?;
-    // Both ask for changes that folding would hide.
-    let asks_for_folded =
-        given("user").is_some() || field.as_ref().is_some_and(FieldPath::is_in_status);
+    // These ask for changes that folding would hide.
+    let asks_for_folded = given("user").or(given("credential")).is_some()
+        || field.as_ref().is_some_and(FieldPath::is_in_status);
     Ok(Filter {
         resource: kind.map(|kind| kind.resource().into()),
         namespace: namespace.map(Into::into),
         name: given("name").map(Into::into),
         user: given("user").map(Into::into),
+        credential: given("credential").map(parse_credential).transpose()?,
         verbs: changes,
         access,
         summarize: query.flag("summarize"),
@@ -160,6 +157,17 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         commit: given("commit").map(parse_commit).transpose()?,
         unfold: query.flag("unfold") || asks_for_folded,
     })
+}
+
+/// A bare id would match nothing, and look like an answer.
+fn parse_credential(text: &str) -> Result<Text, StatusError> {
+    if text.contains('=') && text.len() <= Facts::MAX_CREDENTIAL_BYTES {
+        return Ok(text.into());
+    }
+    Err(StatusError::bad_request(format!(
+        "invalid credential: give an id of at most {} bytes as history shows it, such as JTI=… for a token or X509SHA256=… for a certificate",
+        Facts::MAX_CREDENTIAL_BYTES
+    )))
 }
 
 fn parse_commit(text: &str) -> Result<String, StatusError> {

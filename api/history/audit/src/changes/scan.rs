@@ -1,6 +1,7 @@
 //! Reads one page of a search. A page ends at the search's limit or when its budget is spent, so it may be short and still have a continue
 //! token. Events in which the search index shows no match cost nothing, so only a search by name, labels, field or commit can give an empty page.
 
+use super::binding;
 use super::deleter::{Deleters, Deletion};
 use super::filter::Fold;
 use super::indexed::Entered;
@@ -13,12 +14,12 @@ use crate::{certificates, mutations};
 use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{ChangeRecord, Envelope, Retention};
+use eventstore::{Actor, Certainty, ChangeRecord, Envelope, Intent, Retention};
 use eventstore_disk::{Origin, ReadError, Store, Verb};
 use gitops::Link;
 use kinds::catalog::Catalog;
 use past::diff;
-use protocol::{Change, ChangePage, Folded};
+use protocol::{Change, ChangePage, Coverage, Folded, Unseen, UnseenReason};
 use seams::{Order, blocking};
 use serde_json::Value;
 use std::sync::Arc;
@@ -61,7 +62,8 @@ pub(super) struct Page {
     /// The cluster's revision when the page was read, or the end of the range if that is earlier.
     revision: u64,
     horizon: u64,
-    unseen: Vec<protocol::Unseen>,
+    pub unseen: Vec<Unseen>,
+    pub coverage: Option<Coverage>,
 }
 
 impl Page {
@@ -78,6 +80,7 @@ impl Page {
             folded: self.folded,
             items: self.items,
             unseen: self.unseen,
+            coverage: self.coverage,
         }
     }
 }
@@ -100,7 +103,8 @@ pub(super) fn page(
             None => retention.horizon(),
         };
         if (1..horizon).contains(&revisions.from) {
-            return Err(before_horizon("the start of the search", horizon));
+            let what = "the start of the search";
+            return Err(before_horizon(call.replica(), what, horizon));
         }
         let mut scan = Scan {
             viewer,
@@ -121,6 +125,7 @@ pub(super) fn page(
                 revision: revisions.to,
                 horizon,
                 unseen: unseen.clone(),
+                coverage: None,
             },
         };
         match blocking(|| scan.run()) {
@@ -189,16 +194,13 @@ impl Scan<'_> {
     /// Adds the event's matching changes to the page. False if the page was full before the event's end.
     pub fn visit(&mut self, event: &Envelope) -> Result<bool, ScanError> {
         let filter = &self.search.filter;
-        if let Some(record) = super::access::record_of(event) {
+        if super::access::is_record(event) {
             if self.is_full() {
                 return Ok(false);
             }
-            let item = super::access::item(self.store, self.viewer, self.search, event, record)?;
+            let item = super::access::item(self.store, self.viewer, self.search, event)?;
             self.page.items.extend(item);
-        } else if self.search.period.has(event)
-            && (filter.user.is_none()
-                || filter.matches_actor(&self.viewer.author(event.last, &event.actor)))
-        {
+        } else if self.search.period.has(event) && self.matches_sender(event) {
             let records = event.happened.changes();
             for step in 0..records.len() {
                 let record = match self.search.order {
@@ -248,6 +250,39 @@ impl Scan<'_> {
         Ok(true)
     }
 
+    /// Notes a change that the searched user may have made, if a mirror does not know its author.
+    fn matches_sender(&mut self, event: &Envelope) -> bool {
+        let filter = &self.search.filter;
+        if !filter.matches_credential(event) {
+            return false;
+        }
+        if filter.user.is_none() {
+            return true;
+        }
+        let author = self.viewer.author(event.last, &event.actor);
+        if filter.matches_actor(&author) {
+            return true;
+        }
+
+        let is_unknown = matches!(&*author, Actor::Mirrored(it) if it.certainty != Certainty::Exact)
+            && event.intent != Intent::Listed { is_first: true };
+        let would_match = |record: &ChangeRecord| {
+            filter.matches_key(&record.key)
+                && filter.matches_verb(Verb::of(event, Some(record)))
+                && self.viewer.sees_change(record)
+        };
+        if is_unknown && event.happened.changes().iter().any(would_match) {
+            let outside = Unseen {
+                reason: UnseenReason::Outside,
+                what: "changes whose author is unknown".to_owned(),
+            };
+            if !self.page.unseen.contains(&outside) {
+                self.page.unseen.push(outside);
+            }
+        }
+        false
+    }
+
     fn visit_change(&mut self, event: &Envelope, record: &ChangeRecord) -> Result<(), ScanError> {
         let (search, resource) = (self.search, &*record.key.resource);
         let filter = &search.filter;
@@ -273,7 +308,8 @@ impl Scan<'_> {
         let kind = catalog.by_resource(resource);
         let fold = filter.fold(origin, verb, kind);
         let is_update = record.before > 0 && record.hash.is_some();
-        let shows_objects = fold.is_none() && (is_update || search.objects);
+        let is_binding = binding::is_binding(resource);
+        let shows_objects = fold.is_none() && (is_update || is_binding || search.objects);
         let (before, after) = match filter.needs_objects() || shows_objects {
             true => self.read_objects(record)?,
             false => (Value::Null, Value::Null),
@@ -294,6 +330,7 @@ impl Scan<'_> {
                     None => self.causes(event, record, verb)?,
                 };
                 let last_version = if after.is_null() { before } else { after };
+                let binding = is_binding.then(|| binding::summary(&record.key, &last_version));
                 let item = Item {
                     event,
                     record,
@@ -304,6 +341,7 @@ impl Scan<'_> {
                     deleted_by,
                 };
                 let mut item = item.into_change(self.viewer, search.show_secrets);
+                item.binding = binding;
                 item.mutations = mutations::of(self.store, event, item.key.as_ref())?;
                 item.managed = link.map(|link| managed::managed_by(&link, self.viewer));
                 if filter.summarize {

@@ -1,33 +1,62 @@
 //! `GET /reckon/v1/holders`: who held a role or a right in a period, who granted it, and when it ended.
 
+mod earlier_grants;
 mod members;
 mod timeline;
+mod wanted;
 
 use admission::rbac;
-use apiserver::filters::own_routes::administrator;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
-use apiserver::response::{Reply, past_error};
-use eventstore::Key;
+use apiserver::response::Reply;
+use eventstore::{Key, Time};
 use eventstore_disk::Verb;
-use protocol::{ChangeType, Holders, Holding, Unseen, UnseenReason};
+use protocol::{ChangeType, Holders, Unseen, UnseenReason};
 use seams::Order;
-use serde_json::Value;
-use types::access::Access;
 use types::error::StatusError;
 
 use crate::changes::{Filter, all};
 use crate::compare::{moment_or_now, start_of_range};
+use crate::coverage::{Question, Statement, time_of};
 use crate::viewer::Viewer;
-use crate::{event_json, last_change, unseen};
-use timeline::{Subject, Timeline, Wanted};
+use timeline::{Source, Timeline};
+use wanted::Wanted;
 
 /// Of each of the four RBAC resources.
 const MAX_CHANGES: usize = 50_000;
 const MAX_HOLDINGS: usize = 10_000;
 
 pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
-    let mut timeline = Timeline::new(wanted(call)?);
+    let answer = answer(call, viewer).await;
+    answer.map_err(|error| with_first_moment(call, error))
+}
+
+/// A period cannot begin before the horizon, and no backup can be read here. The error says where it can begin.
+fn with_first_moment(call: &RequestContext, error: StatusError) -> StatusError {
+    let view = call.replica().view();
+    let horizons = rbac::RESOURCES.map(|resource| view.retention.horizon_of(resource));
+    let horizon = horizons.into_iter().max().unwrap_or_default();
+    let store = call.replica().store();
+    let time = time_of(store, horizon);
+    let is_pruned = |name: &str| {
+        let text = call.query.text(name);
+        text.parse().is_ok_and(|revision: u64| revision < horizon)
+            || Time::parse(text).is_some_and(|asked| asked < time)
+    };
+    if error.code != 410 || horizon == 0 || !(is_pruned("since") || is_pruned("until")) {
+        return error;
+    }
+
+    StatusError::expired(format!(
+        "history before {} has been pruned; begin the period at revision {horizon} or later",
+        time.milli()
+    ))
+}
+
+async fn answer(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
+    let (wanted, unknown) = Wanted::of(call)?;
+    let mut timeline = Timeline::new(wanted);
+    let now = call.replica().now();
     let end = moment_or_now(call, call.query.text("until")).await?;
     let from = match call.query.text("since") {
         "" => end.revision(),
@@ -43,6 +72,7 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
     let mut holders = Holders {
         from,
         to: end.revision(),
+        warnings: Vec::from_iter(unknown),
         ..Holders::default()
     };
     seams::blocking(|| {
@@ -56,30 +86,28 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
             holders.items.truncate(MAX_HOLDINGS);
             holders.unseen.push(cut("further holders"));
         }
-        holders
-            .items
-            .sort_by_key(|it| (it.subject_kind.clone(), it.subject_name.clone()));
+        holders.items.sort_by(|one, other| {
+            let subject = (&one.subject_kind, &one.subject_name);
+            subject.cmp(&(&other.subject_kind, &other.subject_name))
+        });
+
+        let mut statement = Statement::default();
+        let to = end.time()?.unwrap_or(now).min(now);
+        statement.add(call, &question(call, from, to))?;
+        holders.coverage = Some(statement.finish(&mut holders.unseen));
         Ok(Reply::json(200, &holders))
     })
 }
 
-fn wanted(call: &RequestContext) -> Result<Wanted, StatusError> {
-    let query = &call.query;
-    match ["role", "verb", "resource"].map(|name| query.text(name)) {
-        ["", "", ""] => Ok(Wanted::Right(Box::new(administrator()))),
-        [role, "", ""] => Ok(Wanted::Role(role.to_owned())),
-        ["", verb, resource] if !verb.is_empty() && !resource.is_empty() => {
-            let stored = crate::query::kind(call)?.resource();
-            let (group, plural) = stored.split_once('/').unwrap_or(("", &stored));
-            Ok(Wanted::Right(Box::new(Access {
-                subresource: query.text("subresource").to_owned(),
-                ..Access::to(verb, group, plural, "", "")
-            })))
-        }
-        _ => Err(StatusError::bad_request(
-            "give either a role, or a verb and a resource",
-        )),
-    }
+fn question(call: &RequestContext, first_revision: u64, to: Time) -> Question {
+    let since = call.query.text("since");
+    let from = if since.is_empty() {
+        Some(to)
+    } else {
+        let first = (first_revision > 0).then(|| time_of(call.replica().store(), first_revision));
+        Time::parse(since).or(first)
+    };
+    Question::of_rights(call.query.text("namespace"), from, to)
 }
 
 fn is_in_scope(call: &RequestContext, key: &Key) -> bool {
@@ -95,46 +123,16 @@ fn read_start(
 ) -> Result<(), StatusError> {
     for resource in rbac::RESOURCES {
         for object in start.list_where(resource, None, |key| is_in_scope(call, key))? {
-            timeline.apply(&object.key, &object.to_value(), None);
+            timeline.apply(&object.key, &object.to_value(), Source::Earlier);
         }
     }
+
     let mut holdings = std::mem::take(&mut timeline.holdings);
-    for holding in holdings.iter_mut().take(MAX_HOLDINGS) {
-        holding.granted = grant_before(call, viewer, start.revision(), timeline.wanted(), holding)?;
-    }
+    let dated = holdings.len().min(MAX_HOLDINGS);
+    let (wanted, revision) = (timeline.wanted(), start.revision());
+    earlier_grants::add(call, viewer, wanted, revision, &mut holdings[..dated])?;
     timeline.holdings = holdings;
     Ok(())
-}
-
-/// The later of the change that added the subject, and the one that gave the role its right.
-fn grant_before(
-    call: &RequestContext,
-    viewer: &Viewer,
-    revision: u64,
-    wanted: &Wanted,
-    holding: &Holding,
-) -> Result<Option<protocol::LogEvent>, StatusError> {
-    let last = |key: &Option<protocol::Key>, is_meant: &dyn Fn(&Value, &Value) -> bool| {
-        let Some(key) = key.as_ref().map(Key::from) else {
-            return Ok(None);
-        };
-        last_change::find(call.replica().store(), viewer, &key, revision, is_meant)
-            .map_err(past_error)
-    };
-    let namespace = holding.binding.as_ref().map_or("", |key| &key.namespace);
-    let is_own = |it: &Subject| it.kind == holding.subject_kind && it.name == holding.subject_name;
-    let added = last(&holding.binding, &|before, after| {
-        !Subject::all(before, namespace).iter().any(is_own) || before["roleRef"] != after["roleRef"]
-    })?;
-    let name = holding.role.as_ref().map_or("", |key| &key.name);
-    let given = last(&holding.role, &|before, _| {
-        !wanted.is_given_by(name, before)
-    })?;
-    let latest = added
-        .into_iter()
-        .chain(given)
-        .max_by_key(|event| event.last);
-    Ok(latest.map(|event| event_json::of_envelope(viewer, &event)))
 }
 
 fn read_changes(
@@ -166,12 +164,6 @@ fn read_changes(
                 .is_cut
                 .then(|| cut(&format!("later changes of {resource}"))),
         );
-        let all = Key::new(resource, call.query.text("namespace"), "");
-        for one in unseen::unrecorded(call, &all, &(holders.from..=holders.to)) {
-            if !holders.unseen.contains(&one) {
-                holders.unseen.push(one);
-            }
-        }
     }
     changes.sort_by_key(|change| change.change_revision);
     for change in changes {
@@ -181,8 +173,13 @@ fn read_changes(
         let object = change
             .object
             .filter(|_| change.change != Some(ChangeType::Deleted));
+        let source = if change.baseline {
+            Source::Found(&change.event)
+        } else {
+            Source::Change(&change.event)
+        };
         if is_in_scope(call, &key) {
-            timeline.apply(&key, &object.unwrap_or_default(), Some(&change.event));
+            timeline.apply(&key, &object.unwrap_or_default(), source);
         }
     }
     Ok(())

@@ -7,11 +7,17 @@ use eventstore::Key;
 use protocol::{Holding, LogEvent};
 use serde::Deserialize;
 use serde_json::Value;
-use types::access::{Access, Rule};
 
-pub(super) enum Wanted {
-    Role(String),
-    Right(Box<Access>),
+use super::wanted::Wanted;
+
+/// How a version of a role or a binding became known.
+#[derive(Clone, Copy)]
+pub(super) enum Source<'a> {
+    /// It existed at the period's start.
+    Earlier,
+    /// A mirror or an import found it when it began, which tells neither who made it nor when.
+    Found(&'a LogEvent),
+    Change(&'a LogEvent),
 }
 
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -38,6 +44,14 @@ pub(super) struct Timeline {
 }
 
 impl Subject {
+    pub fn of(holding: &Holding) -> Self {
+        Self {
+            kind: holding.subject_kind.clone(),
+            name: holding.subject_name.clone(),
+            namespace: String::new(),
+        }
+    }
+
     pub fn all(binding: &Value, namespace: &str) -> BTreeSet<Self> {
         let subjects = Vec::<Self>::deserialize(&binding["subjects"]).unwrap_or_default();
         let named = subjects.into_iter().map(|subject| {
@@ -56,24 +70,6 @@ impl Subject {
     }
 }
 
-impl Wanted {
-    pub fn is_given_by(&self, name: &str, role: &Value) -> bool {
-        match self {
-            _ if role.is_null() => false,
-            Self::Role(wanted) => wanted == name,
-            Self::Right(access) => {
-                let rules = Rule::list_of(role).unwrap_or_default();
-                // A right to some of the objects is a right too.
-                let mut rules = rules.into_iter().map(|rule| Rule {
-                    resource_names: Vec::new(),
-                    ..rule
-                });
-                rules.any(|rule| rule.allows(access))
-            }
-        }
-    }
-}
-
 impl Timeline {
     pub fn new(wanted: Wanted) -> Self {
         Self {
@@ -88,19 +84,19 @@ impl Timeline {
         &self.wanted
     }
 
-    /// `object` is null after a deletion, and `event` None for the state at the period's start.
-    pub fn apply(&mut self, key: &Key, object: &Value, event: Option<&LogEvent>) {
+    /// `object` is null after a deletion.
+    pub fn apply(&mut self, key: &Key, object: &Value, source: Source) {
         if ![CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS].contains(&&*key.resource) {
             let has_changed = match self.wanted.is_given_by(&key.name, object) {
                 true => self.roles.insert(key.clone()),
                 false => self.roles.remove(key),
             };
-            let bound = self
-                .bindings
-                .iter()
-                .filter(|(_, it)| has_changed && it.role == *key);
+            if !has_changed {
+                return;
+            }
+            let bound = self.bindings.iter().filter(|(_, it)| it.role == *key);
             for binding in Vec::from_iter(bound.map(|(key, _)| key.clone())) {
-                self.settle(&binding, event);
+                self.settle(&binding, source);
             }
             return;
         }
@@ -112,7 +108,7 @@ impl Timeline {
             .filter(|it| Some(&it.role) != role.as_ref())
         {
             known.subjects.clear();
-            self.settle(key, event);
+            self.settle(key, source);
             self.bindings.remove(key);
         }
         let Some(role) = role else { return };
@@ -122,19 +118,25 @@ impl Timeline {
             open: BTreeMap::new(),
         });
         binding.subjects = Subject::all(object, &key.namespace);
-        self.settle(key, event);
+        self.settle(key, source);
     }
 
     /// Ends and begins the holdings of one binding.
-    fn settle(&mut self, key: &Key, event: Option<&LogEvent>) {
+    fn settle(&mut self, key: &Key, source: Source) {
         let Some(binding) = self.bindings.get_mut(key) else {
             return;
         };
         let is_given = self.roles.contains(&binding.role);
-        let holders = Vec::from_iter(binding.subjects.iter().filter(|_| is_given));
+        let (event, granted) = match source {
+            Source::Earlier => (None, None),
+            Source::Found(event) => (Some(event), None),
+            Source::Change(event) => (Some(event), Some(event)),
+        };
+
+        let holders = BTreeSet::from_iter(binding.subjects.iter().filter(|_| is_given));
         let ended = binding
             .open
-            .extract_if(.., |subject, _| !holders.contains(&subject));
+            .extract_if(.., |subject, _| !holders.contains(subject));
         for (_, index) in ended {
             self.holdings[index].ended = event.map(LogEvent::when);
             self.holdings[index].ended_by = event.map(|it| it.actor.name.clone());
@@ -146,7 +148,7 @@ impl Timeline {
                     subject_name: subject.name.clone(),
                     binding: Some(key.into()),
                     role: Some((&binding.role).into()),
-                    granted: event.cloned(),
+                    granted: granted.cloned(),
                     ..Holding::default()
                 });
                 self.holdings.len() - 1
@@ -160,6 +162,7 @@ mod tests {
     use super::*;
     use admission::rbac::CLUSTER_ROLES;
     use serde_json::json;
+    use types::access::Access;
 
     #[test]
     fn a_holding_follows_its_binding_and_its_role() {
@@ -173,7 +176,7 @@ mod tests {
         let role_key = Key::new(CLUSTER_ROLES, "", "reader");
         let binding_key = Key::new(ROLE_BINDINGS, "shop", "readers");
         let right = Access::to("get", "", "secrets", "", "");
-        let mut timeline = Timeline::new(Wanted::Right(Box::new(right)));
+        let mut timeline = Timeline::new(Wanted::Rights(vec![right]));
         let steps = [
             (&binding_key, binding(&["ann"])),
             (&role_key, role("get")),
@@ -188,7 +191,7 @@ mod tests {
             let event: LogEvent =
                 serde_json::from_value(json!({"revision": number, "time": number.to_string()}))
                     .unwrap();
-            timeline.apply(key, object, Some(&event));
+            timeline.apply(key, object, Source::Change(&event));
         }
         let shown = timeline.holdings.iter().map(|it| {
             let from = it.granted.as_ref().unwrap().revision;

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use admission::write::mutations;
 use eventstore::{Actor, Intent, Key, Time};
 use past::Version;
+use protocol::{AccessRecord, Refusal, RefusedBy};
+use serde::Deserialize;
 use types::json::{items, text};
 
 use super::edge::{Edge, Relation};
@@ -200,11 +202,22 @@ pub fn denial(scene: Scene, account: &Key, after: u64) -> Option<String> {
             reader
                 .changes(&key, after, to)
                 .take(MAX_VERSIONS)
-                .filter_map(|it| Some(text(&reader.after(&it)?["spec"]["detail"]).to_owned())),
+                .filter_map(|it| AccessRecord::deserialize(&reader.after(&it)?["spec"]).ok())
+                .filter(|record| record.refusal.as_ref().is_none_or(is_lack_of_rights))
+                .map(|record| record.detail),
         )
     };
     let known = details(0, after);
     details(after, scene.at)
         .into_iter()
         .find(|it| !known.contains(it))
+}
+
+/// Admission refuses a sound controller's requests too, as for a quota, and an authorizer can fail.
+fn is_lack_of_rights(refusal: &Refusal) -> bool {
+    let is_by_access_control = matches!(
+        refusal.by,
+        RefusedBy::Authentication | RefusedBy::Authorization
+    );
+    is_by_access_control && matches!(refusal.code, 401 | 403)
 }

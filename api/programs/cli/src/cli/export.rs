@@ -122,7 +122,7 @@ async fn connect(args: &Flags, url: &str) -> Result<Etcd> {
     let read = |path: &Option<PathBuf>| {
         path.as_ref()
             .map(|path| {
-                std::fs::read(path).with_context(|| format!("failed to read {}", path.display()))
+                text_file::read(path).with_context(|| format!("failed to read {}", path.display()))
             })
             .transpose()
     };

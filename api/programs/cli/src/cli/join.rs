@@ -362,7 +362,7 @@ pub(super) fn client(server: &str, authority: &str, user: User) -> Result<Client
 }
 
 fn read(path: &Path) -> Result<String> {
-    fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
+    text_file::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
 }
 
 /// For a certificate of this machine's own key, which is made if there is none.
@@ -374,7 +374,7 @@ fn request(key: &Path) -> Result<String> {
 }
 
 fn own_key(path: &Path) -> Result<KeyPair> {
-    match fs::read_to_string(path) {
+    match text_file::read_to_string(path) {
         Ok(pem) => KeyPair::from_pem(&pem)
             .with_context(|| format!("{} is not a PEM private key", path.display())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {

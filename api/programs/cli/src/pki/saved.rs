@@ -1,6 +1,6 @@
 //! Copies the CA between a `pki/` directory and a backup. A different CA is never overwritten.
 
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
@@ -14,7 +14,8 @@ use crate::files;
 pub fn read(pki: &Path) -> Result<Authority> {
     let read = |name: &str| {
         let path = pki.join(name);
-        fs::read_to_string(&path).with_context(|| format!("failed to read {}", path.display()))
+        text_file::read_to_string(&path)
+            .with_context(|| format!("failed to read {}", path.display()))
     };
     let authority = Authority {
         certificate: read("ca.crt")?,
@@ -28,7 +29,7 @@ pub fn read(pki: &Path) -> Result<Authority> {
 
 /// Fails if the directory has a different CA. Writes nothing.
 pub fn check_fits(authority: &Authority, pki: &Path) -> Result<()> {
-    let existing = |name: &str| match fs::read_to_string(pki.join(name)) {
+    let existing = |name: &str| match text_file::read_to_string(pki.join(name)) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => {
@@ -87,7 +88,7 @@ mod tests {
         assert!(error.contains("holds a different CA"), "{error}");
         assert!(read(&pki("other")).unwrap() == other);
 
-        fs::write(pki("new").join("ca.key"), &other.key).unwrap();
+        std::fs::write(pki("new").join("ca.key"), &other.key).unwrap();
         let error = read(&pki("new")).err().unwrap().to_string();
         assert!(error.contains("is not the key of ca.crt"), "{error}");
         assert!(check_fits(&ours, &pki("new")).is_err());

@@ -4,6 +4,7 @@ mod holders;
 
 use super::event_text::{actor, key};
 use super::resource::escape;
+use super::unseen;
 use crate::connection::Connection;
 use crate::{input, output};
 use anyhow::Result;
@@ -19,7 +20,7 @@ Examples:
   reckon access alice --group developers --at yesterday
   reckon access system:serviceaccount:shop:operator -n shop
   reckon access --since 2026-10-01 --until 2027-01-01     who was an administrator
-  reckon access --can 'get secrets' -n shop --since 3mo --csv
+  reckon access --can 'get,list,watch secrets' -n shop --since 3mo --csv
 
 Without a user, it lists who held a role or a right, who granted it, and when it ended. The groups of service accounts, and of certificates from 'reckon kubeconfig', are known. Name any other with --group. To see what the \
 user has accessed, run 'reckon history -A --access --user NAME'.")]
@@ -85,6 +86,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .notes
             .iter()
             .for_each(|it| output::eprint_line(&output::escape(it)));
+        unseen::print_with_coverage(rights.coverage.as_ref(), &rights.unseen);
         return Ok(ExitCode::SUCCESS);
     }
     output::print(args.connection.output, &rights, || {
@@ -119,6 +121,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .map(|line| output::escape(line) + "\n")
             .collect()
     })?;
+    unseen::print_with_coverage(rights.coverage.as_ref(), &rights.unseen);
     Ok(ExitCode::SUCCESS)
 }
 

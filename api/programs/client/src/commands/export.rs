@@ -14,6 +14,7 @@ use anyhow::{Context, Result, bail};
 
 use self::parquet::Parquet;
 use super::search::{self, MAX_PAGE, Search};
+use super::unseen;
 use crate::connection::Connection;
 use crate::output;
 use audit::AuditLog;
@@ -88,14 +89,15 @@ async fn export(
     from_the_start: bool,
 ) -> Result<io::Result<()>> {
     let mut page = search.page("oldest", MAX_PAGE, None).await?;
-    super::unseen::print(&page.unseen);
-    if from_the_start && page.horizon > 0 {
+    let (coverage, mut outside) = (page.coverage.take(), Vec::new());
+    if from_the_start && page.horizon > 0 && coverage.is_none() {
         let horizon = page.horizon;
         output::eprint_line(&format!(
             "History before revision {horizon} has been pruned."
         ));
     }
     loop {
+        unseen::add(&mut outside, page.unseen);
         if let Err(error) = page
             .items
             .into_iter()
@@ -104,6 +106,7 @@ async fn export(
             return Ok(Err(error));
         }
         let Some(token) = page.token else {
+            unseen::print_with_coverage(coverage.as_ref(), &outside);
             return Ok(writer.finish());
         };
         let next = search.page("oldest", MAX_PAGE, Some(&token)).await;

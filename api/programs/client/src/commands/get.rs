@@ -48,6 +48,10 @@ pub struct Args {
     #[arg(long, conflicts_with = "output")]
     wide: bool,
 
+    /// Print only KIND/NAME for each object; the same as -o name
+    #[arg(long, conflicts_with_all = ["output", "wide"])]
+    only_names: bool,
+
     #[command(flatten)]
     connection: Connection,
 }
@@ -58,6 +62,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let [labels, fields] = [&args.selector, &args.field_selector]
         .map(|selector| escape(selector.as_deref().unwrap_or_default()));
     let (mut objects, mut tables, mut has_list) = (Vec::new(), Vec::new(), false);
+    let mut names = Vec::new();
     for word in words(&args.objects)? {
         let word = kind_or_object(&client, word).await?;
         let is_list = !word.contains('/');
@@ -70,7 +75,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let shows_namespace =
             is_list && args.all_namespaces && !std::mem::take(&mut target.namespace).is_empty();
         // A Secret's annotations can have its values, and a table does not need them.
-        let include = if shows_namespace { "Metadata" } else { "None" };
+        let include = if shows_namespace || args.only_names {
+            "Metadata"
+        } else {
+            "None"
+        };
         let path = format!(
             "/at/{}{}?labelSelector={labels}&fieldSelector={fields}&includeObject={include}",
             escape(&at),
@@ -90,10 +99,15 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .await?;
         has_list |= is_list;
         match format {
+            None if args.only_names => names.extend(qualified_names(&target, &pages)),
             None => tables.extend(table(&pages, shows_namespace, args.wide)),
             Some(_) if is_list => objects.extend(pages.iter().flat_map(typed_items)),
             Some(_) => objects.extend(pages),
         }
+    }
+    if args.only_names {
+        output::write(&names.concat())?;
+        return Ok(ExitCode::SUCCESS);
     }
     if format.is_none() && tables.is_empty() {
         output::eprint_line("No resources found.");
@@ -119,6 +133,17 @@ let mut typed = json!({"apiVersion": list["apiVersion"], "kind": text(&list["kin
 types::json::entries(item).for_each(|(field, value)| typed[field] = value.clone());
 typed
 })
+}
+
+/// A line such as `deployment.apps/web` for each row, as kubectl prints it.
+fn qualified_names(target: &Target, pages: &[Value]) -> Vec<String> {
+    let mut kind = target.kind.to_lowercase();
+    if let Some((group, _)) = target.resource().split_once('/') {
+        kind = format!("{kind}.{group}");
+    }
+    let rows = pages.iter().flat_map(|page| items(&page["rows"]));
+    let names = rows.map(|row| output::escape(text(&row["object"]["metadata"]["name"])));
+    names.map(|name| format!("{kind}/{name}\n")).collect()
 }
 
 /// None without rows.

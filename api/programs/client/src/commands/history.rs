@@ -1,6 +1,5 @@
 //! `reckon history`: lists the changes of an object, a kind, a namespace or the cluster, or the outcome of one request.
 
-mod csv;
 mod cursor;
 mod links;
 mod object;
@@ -9,10 +8,12 @@ mod table;
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
+use eventstore::Time;
 use kinds::mask;
-use protocol::{Change, ChangePage, Folded, Received, RequestOutcome};
+use protocol::{Change, ChangePage, Coverage, Folded, Received, RequestOutcome};
 use serde_json::json;
 
+use super::columns::CSV;
 use super::resource::{Target, escape};
 use super::search::{self, MAX_PAGE, Search, Unsupported};
 use super::unseen;
@@ -72,7 +73,7 @@ pub struct Args {
     csv: bool,
     /// Show the outcome of one request, by the Audit-Id header of the request or its response
     #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = [
-        "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "commit", "limit", "before", "follow", "unfold",
+        "object", "all_namespaces", "since", "until", "user", "credential", "verb", "selector", "field", "commit", "limit", "before", "follow", "unfold",
     ])]
     pub id: Option<String>,
     #[command(flatten)]
@@ -90,6 +91,7 @@ struct Listing {
     revision: u64,
     horizon: u64,
     unseen: Vec<protocol::Unseen>,
+    coverage: Option<Coverage>,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
@@ -140,14 +142,16 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         output::eprint_line(NO_SYNC);
     }
     if args.csv {
-        output::write(&csv::text(&listing.items)?)?;
+        let rows = listing.items.iter();
+        let rows = rows.map(|item| CSV.map(|column| column.text(item)));
+        output::write(&output::csv(CSV.map(|column| column.name), rows)?)?;
         let folded = table.folded(listing.folded);
         folded.lines().for_each(output::eprint_line);
         note_older(&args, &listing, limit);
         return Ok(ExitCode::SUCCESS);
     }
     let value = json!({"items": listing.items, "before": listing.older, "folded": listing.folded});
-    let value = unseen::into_json(value, &listing.unseen);
+    let value = unseen::with_coverage(value, listing.coverage.as_ref(), &listing.unseen);
     output::print(format, &value, || {
         table.rows(&listing.items) + &table.folded(listing.folded)
     })?;
@@ -172,11 +176,12 @@ async fn follow(
     limit: usize,
 ) -> Result<ExitCode> {
     let (format, mut folded) = (args.connection.output, Folded::default());
+    let mut unseen = Vec::new();
     let mut cursor = cursor::Cursor::open(args.cursor_file.as_deref(), search).await?;
     if cursor.token().is_empty() {
         let listing = newest(search, limit).await?;
         note_older(args, &listing, limit);
-        folded = listing.folded;
+        (folded, unseen) = (listing.folded, listing.unseen);
         print_followed(format, &mut table, &listing.items, &mut folded)?;
         cursor.advance(Some(format!(
             "{}-{}",
@@ -187,6 +192,9 @@ async fn follow(
     let start = cursor.token().to_owned();
     let mut show = |page: ChangePage<Received<Change>>| {
         folded.add(page.folded);
+        let known = unseen.len();
+        unseen::add(&mut unseen, page.unseen);
+        unseen::print(&unseen[known..]);
         print_followed(format, &mut table, &page.items, &mut folded)?;
         cursor.advance(page.token)
     };
@@ -203,35 +211,33 @@ async fn object_history(
     limit: usize,
 ) -> Result<ExitCode> {
     let format = args.connection.output;
-    // Programs rely on the content of `-o json`, which therefore does not come from a search.
+    // Programs rely on the content of `-o json`, which therefore takes only its coverage from a search.
     let searched = match format {
-        Some(_) => None,
-        None => match newest(search, limit).await {
-            Err(error) if error.is::<Unsupported>() => None,
-            listing => Some(listing?).filter(|listing| !listing.is_empty()),
-        },
+        Some(_) => coverage_only(search).await,
+        None => newest(search, limit).await,
     };
-    let listing = match searched {
-        Some(listing) => listing,
-        None => {
-            let (mut items, older) = object::list(client, target, limit, args.before).await?;
-            if format.is_none() && !args.search.show_secrets {
-                for item in &mut items {
-                    let Change { key, diff, .. } = &mut **item;
-                    mask::change(key.as_ref(), diff.as_mut());
-                }
-            }
-            Listing {
-                items,
-                older,
-                ..Listing::default()
+    let mut listing = match searched {
+        Err(error) if error.is::<Unsupported>() => Listing::default(),
+        listing => listing?,
+    };
+
+    if listing.is_empty() {
+        (listing.items, listing.older) = object::list(client, target, limit, args.before).await?;
+        listing.limit_coverage_to_items();
+        if format.is_none() && !args.search.show_secrets {
+            for item in &mut listing.items {
+                let Change { key, diff, .. } = &mut **item;
+                mask::change(key.as_ref(), diff.as_mut());
             }
         }
-    };
+    }
     if listing.is_empty() {
+        note_older(args, &listing, limit);
         bail!("no history found for {target}");
     }
+
     let value = json!({"items": listing.items, "before": listing.older});
+    let value = unseen::with_coverage(value, listing.coverage.as_ref(), &listing.unseen);
     output::print(format, &value, || {
         let mut table = Table::for_stdout(Scope::Object).wide(args.wide);
         table.rows(&listing.items) + &table.folded(listing.folded)
@@ -244,6 +250,25 @@ impl Listing {
     fn is_empty(&self) -> bool {
         self.items.is_empty() && self.folded == Folded::default()
     }
+
+    /// A listing that ends at its limit has not searched the time before its oldest change.
+    fn limit_coverage_to_items(&mut self) {
+        let oldest = self.items.first().filter(|_| self.older.is_some());
+        if let Some(time) = oldest.and_then(|item| Time::parse(&item.event.time)) {
+            // An older change may have the same millisecond.
+            let start = time.plus_ms(1).milli();
+            self.coverage = self.coverage.take().map(|it| it.stopped_at(&start));
+        }
+    }
+}
+
+async fn coverage_only(search: &Search<'_>) -> Result<Listing> {
+    let page: ChangePage = search.page("newest", 1, None).await?;
+    Ok(Listing {
+        unseen: page.unseen,
+        coverage: page.coverage,
+        ..Listing::default()
+    })
 }
 
 async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
@@ -258,6 +283,7 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
         listing.revision = listing.revision.max(page.revision);
         listing.horizon = page.horizon;
         unseen::add(&mut listing.unseen, page.unseen);
+        listing.coverage = listing.coverage.or(page.coverage);
         token = page.token;
         if token.is_none() || listing.items.len() >= limit {
             break;
@@ -267,21 +293,24 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
     // The oldest event is listed again, because it may have more changes.
     let oldest = listing.items.first().filter(|_| token.is_some());
     listing.older = oldest.map(|item| item.event.revision + 1);
+    listing.limit_coverage_to_items();
     Ok(listing)
 }
 
-/// Says what the listing leaves out.
+/// Says what was searched, and what the listing leaves out.
 fn note_older(args: &Args, listing: &Listing, limit: usize) {
-    unseen::print(&listing.unseen);
+    unseen::print_with_coverage(listing.coverage.as_ref(), &listing.unseen);
     match (listing.older, listing.horizon) {
         (Some(older), _) if args.limit.is_none() && limit == DEFAULT_LIMIT => {
             output::eprint_line(&format!(
                 "Showing the newest {limit} changes; use '--before {older}' to list older ones."
             ));
         }
-        (None, horizon @ 1..) if args.search.since.is_none() => output::eprint_line(&format!(
-            "History before revision {horizon} has been pruned."
-        )),
+        (None, horizon @ 1..) if args.search.since.is_none() && listing.coverage.is_none() => {
+            output::eprint_line(&format!(
+                "History before revision {horizon} has been pruned."
+            ))
+        }
         _ => {}
     }
 }

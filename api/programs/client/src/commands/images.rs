@@ -2,6 +2,7 @@
 
 use super::resource::escape;
 use super::search::{MAX_PAGE, Search};
+use super::unseen;
 use crate::connection::Connection;
 use crate::rest::RequestError;
 use crate::{input, output};
@@ -86,6 +87,21 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         input::time::for_reading(&args.since, Some(&client)).await?,
         input::time::for_reading(&args.until, Some(&client)).await?,
     );
+
+    let mut search = Search::new(&client);
+    for (name, value) in [
+        ("resource", "pods"),
+        ("namespace", args.namespace.as_deref().unwrap_or_default()),
+        ("unfold", "true"),
+        ("objects", "true"),
+        ("since", &since),
+        ("until", &until),
+    ] {
+        search.set(name, value);
+    }
+    // It comes first, because its error names the time at which history begins.
+    let mut page = search.page::<Change>("oldest", MAX_PAGE, None).await?;
+
     let scope = args
         .namespace
         .as_ref()
@@ -108,26 +124,18 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             if message.contains("before this cluster's first event") => {}
         listed => listed?,
     }
-    let (mut search, mut token) = (Search::new(&client), Some(String::new()));
-    for (name, value) in [
-        ("resource", "pods"),
-        ("namespace", args.namespace.as_deref().unwrap_or_default()),
-        ("unfold", "true"),
-        ("objects", "true"),
-        ("since", &since),
-        ("until", &until),
-    ] {
-        search.set(name, value);
-    }
-    while token.is_some() {
-        let page = search
-            .page::<Change>("oldest", MAX_PAGE, token.as_deref())
-            .await?;
+
+    let (coverage, mut outside) = (page.coverage.take(), Vec::new());
+    loop {
         page.items.iter().for_each(|change| runs.change(change));
-        token = page.token;
+        unseen::add(&mut outside, page.unseen);
+        let Some(token) = page.token else { break };
+        page = search.page("oldest", MAX_PAGE, Some(&token)).await?;
     }
+
     let images = runs.images();
-    output::print(args.connection.output, &json!({"items": images}), || {
+    let answer = unseen::with_coverage(json!({"items": images}), coverage.as_ref(), &outside);
+    output::print(args.connection.output, &answer, || {
         output::table(
             &[
                 "IMAGE",
@@ -140,6 +148,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             images.iter().map(row).collect(),
         )
     })?;
+    unseen::print_with_coverage(coverage.as_ref(), &outside);
     Ok(ExitCode::SUCCESS)
 }
 

@@ -7,6 +7,7 @@ pub mod blame;
 pub mod certificate_note;
 pub mod checkpoint;
 pub mod clock;
+mod columns;
 pub mod console;
 pub mod diff;
 pub mod effects;

@@ -15,6 +15,7 @@ pub struct Target {
     pub group: String,
     pub version: String,
     pub plural: String,
+    pub kind: String,
     /// Empty for what has none.
     pub namespace: String,
     pub name: String,
@@ -32,10 +33,11 @@ impl Target {
         let namespace = namespace
             .or(client.namespace.as_deref())
             .unwrap_or("default");
-        let target = |group, version, plural: &str, is_namespaced: bool| Self {
+        let target = |group, version, plural: &str, kind: &str, is_namespaced: bool| Self {
             group,
             version,
             plural: plural.to_string(),
+            kind: kind.to_string(),
             namespace: if is_namespaced { namespace } else { "" }.to_string(),
             name: name.to_string(),
         };
@@ -53,6 +55,7 @@ impl Target {
                     group,
                     version,
                     text(found, "name"),
+                    text(found, "kind"),
                     found["namespaced"] == true,
                 ));
             }
@@ -68,6 +71,7 @@ impl Target {
                 found.group,
                 found.version,
                 &found.plural,
+                &found.kind,
                 found.namespaced,
             ));
         }
@@ -250,6 +254,7 @@ mod tests {
     fn paths() {
         let check = |group: &str, namespace: &str, path: &str, resource: &str| {
             let target = Target {
+                kind: String::new(),
                 group: group.into(),
                 version: "v1".into(),
                 plural: "things".into(),

@@ -37,11 +37,14 @@ pub struct Args {
     /// Only changes by this user (also as an impersonator), controller or node
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: Option<String>,
+    /// Only requests that were made with the token or certificate of this id, such as JTI=… or X509SHA256=…
+    #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    credential: Option<String>,
     /// Only changes with one of these verbs; update includes patch. The last six are accesses
     #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue", "denied"])]
     verb: Vec<String>,
 
-    /// Also list accesses: reads of Secrets, exec, attach, port-forward, and issued tokens and certificates
+    /// Also list accesses: reads of Secrets, exec, attach, port-forward, issued tokens and certificates, and refusals
     #[arg(long, conflicts_with_all = ["selector", "field"])]
     access: bool,
     /// Only objects with these labels before or after the change, such as app=web
@@ -82,6 +85,7 @@ impl Args {
             &self.since,
             &self.until,
             &self.user,
+            &self.credential,
             &self.selector,
             &self.field,
             &self.commit,
@@ -136,8 +140,12 @@ impl Args {
         if self.access {
             search.set("access", "true");
         }
+        if let Some(credential) = &self.credential {
+            search.require("credential", "JTI=0").await?;
+            search.set("credential", credential);
+        }
         if let Some(commit) = &self.commit {
-            search.require_commits().await?;
+            search.require("commit", "0000").await?;
             search.set("commit", commit);
         }
         for (name, moment) in [("since", &self.since), ("until", &self.until)] {
@@ -173,15 +181,18 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A server before 0.6 refuses the parameter. The probe's commit is valid and its range is empty, so no other server refuses it.
-    async fn require_commits(&self) -> Result<()> {
+    /// A server before 0.6 refuses the parameter. The probe's value is valid and its range is empty, so no other server refuses it.
+    async fn require(&self, name: &str, value: &str) -> Result<()> {
         let namespace = escape(self.namespace.as_deref().unwrap_or_default());
-        let probe = format!("/reckon/v1/changes?commit=0000&continue=1-0&namespace={namespace}");
+        let probe = format!(
+            "/reckon/v1/changes?{name}={}&continue=1-0&namespace={namespace}",
+            escape(value)
+        );
         if let Err(RequestError::Rejected { code, .. }) =
             self.client.read::<ChangePage>(&probe).await
             && code == StatusCode::BAD_REQUEST
         {
-            bail!("this server cannot search by commit; upgrade it to 0.6 or later");
+            bail!("this server cannot search by {name}; upgrade it to 0.6 or later");
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
-//! Words what an answer of history could not see.
+//! Words what an answer of history has searched, and what it could not see.
 
-use protocol::{Unseen, UnseenReason};
+use protocol::{Coverage, Unseen, UnseenReason};
 
 use crate::output;
 
@@ -24,6 +24,7 @@ pub fn sentences(unseen: &[Unseen]) -> Vec<String> {
             UnseenReason::Pruned => "because of pruning",
             UnseenReason::Unrecorded => "because recording was turned off",
             UnseenReason::Unknown => "unless it was recorded, which is not known",
+            UnseenReason::Outside => "because history has no such record",
             UnseenReason::Other(reason) => reason,
         };
         format!(
@@ -31,7 +32,10 @@ pub fn sentences(unseen: &[Unseen]) -> Vec<String> {
             Vec::from_iter(same.iter().map(|it| &*it.what)).join(", ")
         )
     };
-    unseen
+
+    let mut grouped = unseen.to_vec();
+    grouped.sort_by_key(|one| unseen.iter().position(|it| it.reason == one.reason));
+    grouped
         .chunk_by(|one, next| one.reason == next.reason)
         .map(sentence)
         .collect()
@@ -41,6 +45,26 @@ pub fn print(unseen: &[Unseen]) {
     sentences(unseen)
         .iter()
         .for_each(|it| output::eprint_line(&output::escape(it)));
+}
+
+/// Ends an answer, on standard error. A server before 0.6 states no coverage.
+pub fn print_with_coverage(coverage: Option<&Coverage>, unseen: &[Unseen]) {
+    let unknown = "unknown, because the server is older than 0.6";
+    let text = coverage.map_or(unknown, |coverage| &coverage.text);
+    output::eprint_line(&format!("Searched: {}.", output::escape(text)));
+    print(unseen);
+}
+
+/// Like [`into_json`], with what was searched.
+pub fn with_coverage(
+    mut answer: serde_json::Value,
+    coverage: Option<&Coverage>,
+    unseen: &[Unseen],
+) -> serde_json::Value {
+    if let Some(coverage) = coverage {
+        answer["coverage"] = serde_json::json!(coverage);
+    }
+    into_json(answer, unseen)
 }
 
 /// A document that a command puts together from pages. The field is absent if all was seen.

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 /// It has every global flag.
 const EXAMPLE: &str = "why";
 
-/// Moves the flags before the command to after it, and rewrites `--server`, `--cluster`, `--user`, `-o wide` and `-o csv` as they are defined.
+/// Moves the flags before the command to after it, and rewrites `--server`, `--cluster`, `--user`, `-o wide`, `-o csv` and `-o name` as they are defined.
 pub fn arrange(program: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
     let words: Option<Vec<&str>> = arguments.iter().map(|word| word.to_str()).collect();
     let arranged = words.and_then(|words| rearranged(program, &words));
@@ -35,6 +35,11 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
     while let Some(inner) = words.peek().and_then(|name| command.find_subcommand(name)) {
         command = inner;
         arranged.push(words.next()?.to_owned());
+        // A command that also runs alone, as `retention` does, leaves the flags to its subcommand.
+        let next = words.peek().and_then(|name| command.find_subcommand(name));
+        if next.is_some() && command.is_args_conflicts_with_subcommands_set() {
+            continue;
+        }
         let own = leading.extract_if(.., |(name, _)| find(command, name).is_some());
         arranged.extend(own.map(|(name, value)| joined(&name, value)));
     }
@@ -49,15 +54,9 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
         let (name, value) = split(word);
         arranged.push(match find(command, name).and_then(Arg::get_long) {
             Some("output") => {
-                let has_flag = |format: &&str| {
-                    matches!(*format, "wide" | "csv")
-                        && find(command, &format!("--{format}")).is_some()
-                };
-                let format = match value {
-                    Some(value) => Some(value).filter(has_flag),
-                    None => words.next_if(has_flag),
-                };
-                format.map_or_else(|| word.to_owned(), |format| format!("--{format}"))
+                let own_flag = |format: &str| flag_for_format(command, format);
+                let format = value.or_else(|| words.next_if(|next| own_flag(next).is_some()));
+                format.and_then(own_flag).unwrap_or(word).to_owned()
             }
             Some(long) if long.starts_with("kube-") || long == "v" => {
                 joined(&format!("--{long}"), value)
@@ -67,6 +66,17 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
     }
     arranged.extend(words.map(str::to_owned));
     Some(arranged)
+}
+
+/// The command's own flag that stands for an output format, if it has one.
+fn flag_for_format(command: &Command, format: &str) -> Option<&'static str> {
+    let flag = match format {
+        "wide" => "--wide",
+        "csv" => "--csv",
+        "name" => "--only-names",
+        _ => return None,
+    };
+    find(command, flag).map(|_| flag)
 }
 
 /// `--as=ann`, `-nshop` and `-n=shop` have their values attached.

@@ -5,6 +5,8 @@
 use std::future::ready;
 
 use anyhow::{Context, Result, anyhow, bail};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::Empty;
 use kube::Config;
@@ -77,21 +79,42 @@ fn prepare(user: &mut User) -> Result<()> {
     }
     // kube-rs reads the file again when a pod's token rotates, but would send its last newline.
     if let Some(path) = user.token_file.take().filter(|_| user.token.is_none()) {
-        let token = std::fs::read_to_string(&path)
-            .with_context(|| format!("failed to read {path}, which the kubeconfig refers to"))?;
-        match token.trim_start_matches('\u{feff}').trim() {
-            trimmed if trimmed == token && HeaderValue::from_str(trimmed).is_ok() => {
-                user.token_file = Some(path)
-            }
-            trimmed => user.token = Some(trimmed.to_owned().into()),
+        let content = read(&path)?;
+        let token = String::from_utf8_lossy(&content).trim().to_owned();
+        if is_stored_as(&path, token.as_bytes()) && HeaderValue::from_str(&token).is_ok() {
+            user.token_file = Some(path);
+        } else {
+            user.token = Some(token.into());
         }
     }
+    if user.client_key_data.is_none() {
+        user.client_key_data = converted(user.client_key.as_deref()).map(Into::into);
+    }
+    if user.client_certificate_data.is_none() {
+        user.client_certificate_data = converted(user.client_certificate.as_deref());
+    }
+
     // kube-rs would panic.
     let fields = serde_json::to_value(&*user)?;
     if HeaderValue::from_str(fields["token"].as_str().unwrap_or_default()).is_err() {
         bail!("the token in the kubeconfig contains characters that are invalid in an HTTP header");
     }
     Ok(())
+}
+
+fn read(path: &str) -> Result<Vec<u8>> {
+    text_file::read(path)
+        .with_context(|| format!("failed to read {path}, which the kubeconfig refers to"))
+}
+
+fn is_stored_as(path: &str, content: &[u8]) -> bool {
+    std::fs::read(path).is_ok_and(|stored| stored == content)
+}
+
+/// In base64, the content of a file that kube-rs would misread because of its encoding. kube-rs reports one that is unreadable.
+fn converted(path: Option<&str>) -> Option<String> {
+    let content = text_file::read(path?).ok()?;
+    (!is_stored_as(path?, &content)).then(|| STANDARD.encode(content))
 }
 
 #[cfg(test)]

@@ -30,6 +30,10 @@ export interface AccessRecord {
    * The server that recorded it.
    */
   server: string;
+  /**
+   * Present for a refusal, from format level 10.
+   */
+  refusal?: Refusal | null;
 }
 
 /**
@@ -61,6 +65,10 @@ export interface Actor {
    * The `host:port` that a user's request came from.
    */
   address?: string | null;
+  /**
+   * The id of the certificate or token that authenticated a user's request, from format level 10.
+   */
+  credential?: string | null;
   /**
    * The user who acted as this user. Null without impersonation.
    */
@@ -338,6 +346,20 @@ export interface Bind {
    * The scheduler's summary, if the caller may list nodes.
    */
   reason?: string | null;
+}
+
+/**
+ * The role and the subjects of a binding.
+ */
+export interface BindingSummary {
+  /**
+   * Such as `ClusterRole/edit`.
+   */
+  role: string;
+  /**
+   * Such as `User/ann` and `ServiceAccount/shop/operator`.
+   */
+  subjects: string[];
 }
 
 /**
@@ -748,6 +770,10 @@ export interface Change {
    * Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
    */
   managed?: ManagedBy | null;
+  /**
+   * In a search, for a RoleBinding or a ClusterRoleBinding: what it grants after the change, or granted before its removal.
+   */
+  binding?: BindingSummary | null;
 }
 
 /**
@@ -778,6 +804,10 @@ export interface ChangePage {
    * What the answer could not see. Absent before 0.4.
    */
   unseen?: Unseen[];
+  /**
+   * On the first page: what all pages together search. Absent before 0.6.
+   */
+  coverage?: Coverage | null;
 }
 
 /**
@@ -923,6 +953,20 @@ export interface ContainerRun {
    * The run before the current one.
    */
   previous: boolean;
+}
+
+/**
+ * The part of a question that history is known to have recorded whole.
+ */
+export interface Coverage {
+  /**
+   * One line for people.
+   */
+  text: string;
+  /**
+   * One entry for each sort. A sort that is missing is not covered at any time.
+   */
+  searched: Searched[];
 }
 
 /**
@@ -1640,7 +1684,7 @@ export interface Grant {
    */
   rules: string[];
   /**
-   * The event that added the subject. Null if it has been pruned.
+   * The event that added the subject. Null if it has been pruned, or came before a mirror or an import.
    */
   granted: LogEvent | null;
   /**
@@ -1861,6 +1905,14 @@ export interface Holders {
    * What the answer leaves out.
    */
   unseen: Unseen[];
+  /**
+   * What was searched. Absent before 0.6.
+   */
+  coverage?: Coverage | null;
+  /**
+   * For people: the right names a resource or a subresource that is not known.
+   */
+  warnings?: string[];
 }
 
 /**
@@ -1888,7 +1940,7 @@ export interface Holding {
    */
   certificate: string | null;
   /**
-   * The event that gave it. Null if that has been pruned.
+   * The event that gave it. Null if that has been pruned, or came before a mirror or an import.
    */
   granted: LogEvent | null;
   /**
@@ -3019,6 +3071,12 @@ export interface Point {
 }
 
 /**
+ * A sort of record in history. `attributedChanges` are those of a mirror's changes whose author is known.
+ */
+export type RecordSort =
+  "changes" | "attributedChanges" | "secretReads" | "exec" | "attach" | "portforward" | "issue" | "refusals" | "rights";
+
+/**
  * An event with its digest.
  */
 export interface RecordedEvent {
@@ -3163,6 +3221,41 @@ export interface RecoveryWarning {
    */
   message: string;
 }
+
+/**
+ * What a refused request asked for, whether or not that exists. It is also the stored form.
+ */
+export interface Refusal {
+  /**
+   * The response's status code.
+   */
+  code: number;
+  /**
+   * The stage.
+   */
+  by: RefusedBy;
+  /**
+   * The request's verb, such as `list`.
+   */
+  verb: string;
+  /**
+   * Such as `apps/deployments`. Empty for a path that is no resource.
+   */
+  resource: string;
+  /**
+   * Such as `exec`, or empty.
+   */
+  subresource: string;
+  /**
+   * Empty for the cluster's scope.
+   */
+  namespace: string;
+}
+
+/**
+ * The stage that refused a request. `handler` stands for a route's own checks.
+ */
+export type RefusedBy = "authentication" | "impersonation" | "authorization" | "admission" | "handler";
 
 /**
  * The nodes that a filter rejected for one reason.
@@ -4057,6 +4150,14 @@ export interface Rights {
    * The newest tokens and certificates that the user has issued up to the moment. They outlast the user's own rights.
    */
   issued?: Change[];
+  /**
+   * What was searched. Absent before 0.6.
+   */
+  coverage?: Coverage | null;
+  /**
+   * What the answer could not see.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -4157,6 +4258,38 @@ export interface ScrubStatus {
    * Whether the server is copying or verifying another server's state.
    */
   rebuilding: boolean;
+}
+
+/**
+ * The period in which one sort of record was searched.
+ */
+export interface Searched {
+  /**
+   * The sort.
+   */
+  records: RecordSort;
+  /**
+   * In RFC 3339. Null for all time, on a cluster that was created empty.
+   */
+  from: string | null;
+  /**
+   * In RFC 3339.
+   */
+  to: string;
+  /**
+   * The parts of the period that were not recorded whole.
+   */
+  gaps?: SourceTime[];
+  /**
+   * The resources with a shorter retention, each with the time at which its history begins.
+   */
+  beginsLater?: {
+    [k: string]: string;
+  };
+  /**
+   * The period ends by the time of writing, so a record that happened in it and was written later is outside.
+   */
+  byTimeOfWriting?: boolean;
 }
 
 /**
@@ -4734,7 +4867,7 @@ export interface Unseen {
 /**
  * Why something was not seen.
  */
-export type UnseenReason = "rights" | "limit" | "gap" | "scope" | "pruned" | "unrecorded" | "unknown";
+export type UnseenReason = "rights" | "limit" | "gap" | "scope" | "pruned" | "unrecorded" | "unknown" | "outside";
 
 /**
  * A member's part in an upgrade.

@@ -43,8 +43,9 @@ const POLL_MIN: Duration = Duration::from_millis(250);
 const POLL_MAX: Duration = Duration::from_secs(10);
 
 pub fn read(files: &Files) -> Result<Credentials> {
-    let read =
-        |path: &Path| fs::read(path).with_context(|| format!("failed to read {}", path.display()));
+    let read = |path: &Path| {
+        text_file::read(path).with_context(|| format!("failed to read {}", path.display()))
+    };
     Ok(Credentials {
         ca_pem: read(&files.ca)?,
         certificate_pem: read(&files.cert)?,

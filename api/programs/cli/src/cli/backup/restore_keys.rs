@@ -101,7 +101,7 @@ fn restore_ca(authority: &Authority, pki: &Path) -> Result<Outcome> {
     // A server starts only with the key of the first certificate.
     if certificate.exists() {
         let shown = certificate.display();
-        let pem = std::fs::read_to_string(&certificate);
+        let pem = text_file::read_to_string(&certificate);
         let pem = pem.with_context(|| format!("failed to read {shown}"))?;
         security::authority::Authority::new(&pem, &authority.key)
             .map_err(Error::msg)
@@ -109,6 +109,12 @@ fn restore_ca(authority: &Authority, pki: &Path) -> Result<Outcome> {
                 format!("{shown} is not the CA of this backup; nothing was written")
             })?;
     }
+    ensure!(
+        saved::check_fits(authority, pki).is_ok(),
+        "{} is damaged, or the key of another CA: move that one file away, and run this command again",
+        key.display()
+    );
+
     let missing = Vec::from_iter([certificate, key].into_iter().filter(|it| !it.exists()));
     saved::install(authority, pki)?;
     // The server may run as another user than this command.

@@ -24,8 +24,7 @@ impl TokenArgs {
             Some(path) => Some(super::read(path)?),
             None => self.token.clone().or_else(|| std::env::var(VARIABLE).ok()),
         };
-        text.map(|text| Token::parse(text.trim_start_matches('\u{feff}').trim()))
-            .transpose()
+        text.map(|text| Token::parse(text.trim())).transpose()
     }
 }
 

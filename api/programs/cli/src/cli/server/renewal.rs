@@ -103,7 +103,8 @@ fn sign_again(config: &Config, ca_key: &Path, due: Due) -> Result<()> {
         return Ok(());
     }
     let read = |path: &Path| {
-        std::fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
+        text_file::read_to_string(path)
+            .with_context(|| format!("failed to read {}", path.display()))
     };
     let (ca, key, old) = (read(&config.ca)?, read(ca_key)?, read(&config.cert)?);
     let renewed = Authority::new(&ca, &key)

@@ -31,8 +31,8 @@ pub struct Args {
     /// List the holders of this Role or ClusterRole [default: the administrators]
     #[arg(long, value_name = "NAME", conflicts_with = "can")]
     role: Option<String>,
-    /// List the holders of this right, such as 'get secrets' or 'create pods/exec'
-    #[arg(long, value_name = "'VERB KIND'", value_parser = right)]
+    /// List the holders of this right, such as 'create pods/exec', or of any verb in 'get,list,watch secrets'
+    #[arg(long, value_name = "'VERBS KIND'", value_parser = right)]
     can: Option<Right>,
     /// The start of the period [default: its end]
     #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
@@ -44,7 +44,7 @@ pub struct Args {
 
 #[derive(Clone)]
 struct Right {
-    verb: String,
+    verbs: Vec<String>,
     resource: String,
     subresource: String,
 }
@@ -67,15 +67,21 @@ fn right(text: &str) -> Result<Right, String> {
         "sign",
         "use",
     ];
-    let [verb, kind] = Vec::from_iter(text.split_whitespace())[..] else {
+    let words = text.split(|it: char| it == ',' || it.is_whitespace());
+    let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
+    let Some((kind, verbs)) = words.split_last().filter(|(_, verbs)| !verbs.is_empty()) else {
         return Err("expected a verb and a kind, such as 'get secrets'".to_owned());
     };
-    if !VERBS.contains(&verb) {
-        return Err(format!("the verb must be one of {}", VERBS.join(", ")));
+    if let Some(unknown) = verbs.iter().find(|verb| !VERBS.contains(verb)) {
+        return Err(format!(
+            "the verb must be one of {}, not {unknown:?}",
+            VERBS.join(", ")
+        ));
     }
+
     let (resource, subresource) = kind.split_once('/').unwrap_or((kind, ""));
     Ok(Right {
-        verb: verb.to_owned(),
+        verbs: verbs.iter().map(|verb| (*verb).to_owned()).collect(),
         resource: resource.to_owned(),
         subresource: subresource.to_owned(),
     })
@@ -88,7 +94,7 @@ pub async fn run(client: &Client, args: &super::Args) -> Result<ExitCode> {
         ("role", own.role.clone()),
     ];
     if let Some(right) = own.can.clone() {
-        query.push(("verb", Some(right.verb)));
+        query.push(("verb", Some(right.verbs.join(","))));
         query.push(("resource", Some(right.resource)));
         query.push(("subresource", Some(right.subresource)));
     }
@@ -110,13 +116,21 @@ pub async fn run(client: &Client, args: &super::Args) -> Result<ExitCode> {
     let Some(holders) = client.read_optional::<Received<Holders>>(&path).await? else {
         bail!("this server cannot list the holders of a right; upgrade it, or name a user")
     };
+    // An older server takes the list for one verb, and finds only the rules with a wildcard.
+    if holders.coverage.is_none() && own.can.as_ref().is_some_and(|it| it.verbs.len() > 1) {
+        bail!("this server takes only one verb in --can; upgrade it to 0.6 or later")
+    }
+
     let rows = holders.items.iter().map(row);
     match args.csv {
         true => output::write(&output::csv(HEADER, rows)?)?,
         false => output::print(args.connection.output, &holders, || table(rows))?,
     }
+    for warning in &holders.warnings {
+        output::eprint_line(&format!("warning: {}", output::escape(warning)));
+    }
     output::eprint_line(GROUPS_NOTE);
-    unseen::print(&holders.unseen);
+    unseen::print_with_coverage(holders.coverage.as_ref(), &holders.unseen);
     Ok(ExitCode::SUCCESS)
 }
 

@@ -6,8 +6,9 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 
 use eventstore::Time;
-use protocol::{Actor, ActorKind, Change, ChangeType, Key};
+use protocol::{Actor, ActorKind, Change, ChangeType, Key, Refusal};
 use serde_json::{Value, json};
+use types::access::User;
 use types::audit::{Event as AuditEvent, Level as AuditLevel};
 
 use super::writer::{JsonLines, Writer};
@@ -42,6 +43,7 @@ fn event(change: &Change) -> Value {
         .ok()
         .filter(|_| !is_guess(actor));
     let is_created = verb == "create" || change.change == Some(ChangeType::Created);
+    let success = if is_created { 201 } else { 200 };
     let event = AuditEvent {
         level: match change.object.is_some() {
             true => AuditLevel::RequestResponse,
@@ -55,7 +57,7 @@ fn event(change: &Change) -> Value {
         source_ips: address.map(|address| vec![address.to_canonical().to_string()]),
         user_agent: text(&actor.client).to_owned(),
         object_ref: json!(object_reference(change, subresource)),
-        response_status: json!({"metadata": {}, "code": if is_created { 201 } else { 200 }}),
+        response_status: json!({"metadata": {}, "code": refusal(change).map_or(success, |it| it.code)}),
         response_object: change.object.clone().unwrap_or_default(),
         request_received_timestamp: first,
         stage_timestamp: last,
@@ -66,7 +68,11 @@ fn event(change: &Change) -> Value {
 }
 
 /// The verb and subresource of the request that makes such a change in Kubernetes.
-fn request(change: &Change) -> (&str, &'static str) {
+fn request(change: &Change) -> (&str, &str) {
+    if let Some(refusal) = refusal(change) {
+        return (&refusal.verb, &refusal.subresource);
+    }
+
     let (verb, is_user) = (
         text(&change.verb),
         change.event.actor.kind == ActorKind::User,
@@ -110,10 +116,18 @@ fn users(actor: &Actor) -> (Value, Value) {
         ActorKind::Server => json!({"username": "system:apiserver"}),
         _ => json!({"username": format!("system:controller:{name}")}),
     };
-    match actor.impersonator() {
+    let (mut sender, impersonated) = match actor.impersonator() {
         Some(impersonator) => (json!({"username": impersonator}), user),
         None => (user, Value::Null),
+    };
+    if let Some(id) = &actor.credential {
+        sender["extra"] = json!({User::CREDENTIAL_ID: [id]});
     }
+    (sender, impersonated)
+}
+
+fn refusal(change: &Change) -> Option<&Refusal> {
+    change.access.as_ref()?.refusal.as_ref()
 }
 
 /// The key, group, version and plural of the changed object. None if no API object changed.

@@ -5,68 +5,19 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use eventstore::Time;
 use parquet::basic::Compression;
 use parquet::data_type::{ByteArray, ByteArrayType, Int64Type};
 use parquet::errors::ParquetError;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
-use protocol::{Change, to_json};
+use protocol::Change;
 
 use super::writer::Writer;
+use crate::commands::columns::{PARQUET, Read};
 
 /// A row group is written once its values take this much memory.
 const ROW_GROUP_BYTES: usize = 16 << 20;
-
-/// A column's type, with the function that reads it from a change.
-#[derive(Clone, Copy)]
-enum Type {
-    Integer(fn(&Change) -> Option<u64>),
-    Timestamp(fn(&Change) -> Option<Time>),
-    Text(fn(&Change) -> Option<&str>),
-    Json(fn(&Change) -> Option<String>),
-}
-
-/// A missing value is null, and so is an empty text.
-#[rustfmt::skip]
-const COLUMNS: [(&str, Type); 35] = [
-    ("revision", Type::Integer(|it| Some(it.event.revision))),
-    ("change_revision", Type::Integer(|it| Some(it.change_revision))),
-    ("time", Type::Timestamp(|it| Time::parse(&it.event.time))),
-    ("id", Type::Text(|it| Some(&it.event.id))),
-    ("actor_kind", Type::Text(|it| Some(it.event.actor.kind.as_str()))),
-    ("actor", Type::Text(|it| Some(&it.event.actor.name))),
-    ("actor_groups", Type::Json(|it| it.event.actor.groups.as_ref().map(to_json))),
-    ("impersonator", Type::Text(|it| it.event.actor.impersonator())),
-    ("client", Type::Text(|it| it.event.actor.client.as_deref())),
-    ("address", Type::Text(|it| it.event.actor.address.as_deref())),
-    ("verb", Type::Text(|it| it.verb.as_deref())),
-    ("intent", Type::Text(|it| Some(&it.event.intent))),
-    ("intent_text", Type::Text(|it| Some(&it.event.intent_text))),
-    ("happened", Type::Text(|it| Some(&it.event.happened))),
-    ("cause_revision", Type::Integer(|it| Some(it.event.cause.revision))),
-    ("resource", Type::Text(|it| Some(&it.key.as_ref()?.resource))),
-    ("api_version", Type::Text(|it| it.api_version.as_ref()?.as_deref())),
-    ("kind", Type::Text(|it| it.kind.as_ref()?.as_deref())),
-    ("namespace", Type::Text(|it| Some(&it.key.as_ref()?.namespace))),
-    ("name", Type::Text(|it| Some(&it.key.as_ref()?.name))),
-    ("uid", Type::Text(|it| it.uid.as_deref())),
-    ("change", Type::Text(|it| Some(it.change.as_ref()?.as_str()))),
-    ("deleted_by", Type::Text(|it| Some(&it.deleted_by.as_ref()?.actor.name))),
-    ("deleted_by_impersonator", Type::Text(|it| it.deleted_by.as_ref()?.actor.impersonator())),
-    ("deleted_by_revision", Type::Integer(|it| Some(it.deleted_by.as_ref()?.revision))),
-    ("diff", Type::Json(|it| it.diff.as_ref().map(to_json))),
-    ("object", Type::Json(|it| it.object.as_ref().map(to_json))),
-    ("actor_certainty", Type::Text(|it| Some(it.event.actor.certainty.as_ref()?.as_str()))),
-    ("deleted_by_certainty", Type::Text(|it| Some(it.deleted_by.as_ref()?.actor.certainty.as_ref()?.as_str()))),
-    ("source_time_earliest", Type::Timestamp(|it| Time::parse(&it.event.source_time.as_ref()?.earliest))),
-    ("source_time_latest", Type::Timestamp(|it| Time::parse(&it.event.source_time.as_ref()?.latest))),
-    ("manager_kind", Type::Text(|it| Some(&it.managed.as_ref()?.kind))),
-    ("manager_namespace", Type::Text(|it| Some(&it.managed.as_ref()?.manager.namespace))),
-    ("manager_name", Type::Text(|it| Some(&it.managed.as_ref()?.manager.name))),
-    ("managed", Type::Json(|it| it.managed.as_ref().map(to_json))),
-];
 
 /// One column of the current row group. Only the list for its type has values.
 #[derive(Default)]
@@ -78,17 +29,15 @@ struct Column {
 }
 
 impl Column {
-    /// Returns the memory that the value takes.
-    fn push(&mut self, of_type: Type, change: &Change) -> usize {
-        let (number, text) = match of_type {
-            Type::Integer(read) => (read(change).and_then(|it| it.try_into().ok()), None),
-            Type::Timestamp(read) => (read(change).map(Time::ms), None),
-            Type::Text(read) => {
-                let text = read(change).filter(|text| !text.is_empty());
-                (None, text.map(str::to_owned))
-            }
-            Type::Json(read) => (None, read(change)),
+    /// Returns the memory that the value takes. A missing value is null, and so is an empty text.
+    fn push(&mut self, read: Read, change: &Change) -> usize {
+        let (number, text) = match read {
+            Read::Integer(read) => (read(change).and_then(|it| it.try_into().ok()), None),
+            Read::Timestamp(read) => (read(change).map(eventstore::Time::ms), None),
+            Read::Text(read) => (None, read(change).map(str::to_owned)),
+            Read::Composed(read) | Read::Json(read) => (None, read(change)),
         };
+        let text = text.filter(|text| !text.is_empty());
         let is_defined = number.is_some() || text.is_some();
         let bytes = size_of::<ByteArray>() + text.as_ref().map_or(0, String::capacity);
         self.definition_levels.push(is_defined.into());
@@ -99,23 +48,26 @@ impl Column {
     }
 }
 
-fn empty_columns() -> [Column; COLUMNS.len()] {
+fn empty_columns() -> [Column; PARQUET.len()] {
     std::array::from_fn(|_| Column::default())
 }
 
 pub struct Parquet<W: Write> {
     file: SerializedFileWriter<W>,
-    columns: [Column; COLUMNS.len()],
+    columns: [Column; PARQUET.len()],
     buffered_bytes: usize,
 }
 
 impl<W: Write + Send> Parquet<W> {
     pub fn new(output: W) -> Result<Self, ParquetError> {
-        let fields = COLUMNS.map(|(name, of_type)| match of_type {
-            Type::Integer(_) => format!("optional int64 {name};"),
-            Type::Timestamp(_) => format!("optional int64 {name} (TIMESTAMP(MILLIS,true));"),
-            Type::Text(_) => format!("optional binary {name} (STRING);"),
-            Type::Json(_) => format!("optional binary {name} (JSON);"),
+        let fields = PARQUET.map(|column| {
+            let name = column.name;
+            match column.read {
+                Read::Integer(_) => format!("optional int64 {name};"),
+                Read::Timestamp(_) => format!("optional int64 {name} (TIMESTAMP(MILLIS,true));"),
+                Read::Text(_) | Read::Composed(_) => format!("optional binary {name} (STRING);"),
+                Read::Json(_) => format!("optional binary {name} (JSON);"),
+            }
         });
         let schema = parse_message_type(&format!("message change {{ {} }}", fields.join(" ")))?;
         // Indexes of pages would stay in memory until the footer is written.
@@ -137,15 +89,15 @@ impl<W: Write + Send> Parquet<W> {
         }
         let columns = std::mem::replace(&mut self.columns, empty_columns());
         let mut group = self.file.next_row_group()?;
-        for (column, (_, of_type)) in columns.into_iter().zip(COLUMNS) {
+        for (column, definition) in columns.into_iter().zip(PARQUET) {
             let mut writer = group.next_column()?.expect("the schema has every column");
             let levels = Some(&column.definition_levels[..]);
-            match of_type {
-                Type::Integer(_) | Type::Timestamp(_) => {
+            match definition.read {
+                Read::Integer(_) | Read::Timestamp(_) => {
                     let numbers = writer.typed::<Int64Type>();
                     numbers.write_batch(&column.numbers, levels, None)?
                 }
-                Type::Text(_) | Type::Json(_) => {
+                Read::Text(_) | Read::Composed(_) | Read::Json(_) => {
                     let texts = writer.typed::<ByteArrayType>();
                     texts.write_batch(&column.texts, levels, None)?
                 }
@@ -160,8 +112,8 @@ impl<W: Write + Send> Writer for Parquet<W> {
     type Change = Change;
 
     fn write(&mut self, change: Change) -> io::Result<()> {
-        for (column, (_, of_type)) in self.columns.iter_mut().zip(COLUMNS) {
-            self.buffered_bytes += column.push(of_type, &change);
+        for (column, definition) in self.columns.iter_mut().zip(PARQUET) {
+            self.buffered_bytes += column.push(definition.read, &change);
         }
         if self.buffered_bytes >= ROW_GROUP_BYTES {
             self.write_row_group().map_err(io_error)?;
@@ -225,6 +177,6 @@ mod tests {
         let reader = SerializedFileReader::new(bytes::Bytes::from(bytes)).unwrap();
         let file = reader.metadata().file_metadata();
         assert_eq!(file.num_rows(), 0);
-        assert_eq!(file.schema_descr().num_columns(), COLUMNS.len());
+        assert_eq!(file.schema_descr().num_columns(), PARQUET.len());
     }
 }

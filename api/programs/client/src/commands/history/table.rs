@@ -2,10 +2,11 @@
 //!
 //! The actor is never shortened. Output to a pipe or a file is always a table, whatever its width.
 
-use protocol::{Actor, Change, ChangeType, Folded, Received};
+use protocol::{Actor, Change, Folded, Received};
 
 use super::links;
-use crate::commands::event_text::{actor, changes, field, intent, mutations};
+use crate::commands::columns::{WIDE, detail};
+use crate::commands::event_text::{actor, intent, mutations};
 use crate::output::escape;
 
 const GAP: &str = "   ";
@@ -14,6 +15,8 @@ const INDENT: &str = "    ";
 const MAX_INTENT: usize = 30;
 /// A table needs this much room for its CHANGE column.
 const MIN_CHANGE: usize = 30;
+/// In a wide table, a longer change pushes only its own row's further columns to the right.
+const MAX_WIDE_CHANGE: usize = 80;
 const MIN_WIDTH: usize = 20;
 /// Lines for a change's object, intent and fields when there is no room for a table.
 const MAX_DETAIL_LINES: usize = 3;
@@ -83,18 +86,29 @@ impl Table {
             "INTENT",
             "CHANGE",
         ];
-        let header = self.in_scope(header.map(String::from));
+        let mut header = self.in_scope(header.map(String::from));
         let entries = self.entries(items);
         let links = links::lines(&entries);
-        let rows: Vec<_> = entries
+        let mut rows: Vec<_> = entries
             .iter()
             .map(|entry| self.in_scope(self.cells(entry)))
             .collect();
+        let change_column = header.len() - 1;
+        if self.is_wide {
+            header.extend(WIDE.map(|column| column.name.to_uppercase()));
+            for (row, entry) in rows.iter_mut().zip(&entries) {
+                row.extend(WIDE.map(|column| escape(&column.text(entry[0]))));
+            }
+        }
+
         self.columns.resize(header.len() - 1, 0);
         for row in rows.iter().chain([&header]) {
             for (column, cell) in self.columns.iter_mut().zip(row) {
                 *column = width_of(cell).max(*column);
             }
+        }
+        if let Some(change) = self.columns.get_mut(change_column) {
+            *change = MAX_WIDE_CHANGE.min(*change);
         }
         if let (Some(_), Some(intent)) = (self.width, self.columns.last_mut()) {
             *intent = MAX_INTENT.min(*intent);
@@ -230,9 +244,9 @@ impl Table {
                 line += cell;
                 break;
             };
-            let cell = shorten(cell, *column);
+            let cell = shorten(cell, if self.is_wide { usize::MAX } else { *column });
             line += &cell;
-            line += &" ".repeat(column - width_of(&cell));
+            line += &" ".repeat(column.saturating_sub(width_of(&cell)));
             line += GAP;
         }
         shorten(line.trim_end(), self.width.unwrap_or(usize::MAX)) + "\n"
@@ -270,11 +284,28 @@ fn cells(item: &Change, is_wide: bool) -> [String; 7] {
         namespace.unwrap_or_default(),
         object,
         intent(&item.event),
-        [vec![what(item, is_wide)], mutations(&item.mutations)]
+        [vec![change_text(item, is_wide)], mutations(&item.mutations)]
             .concat()
             .join("; "),
     ]
     .map(|cell| escape(&cell))
+}
+
+/// An update's changed fields already show what differs in a binding.
+fn change_text(item: &Change, is_wide: bool) -> String {
+    let text = detail(item, is_wide);
+    let has_diff = item.diff.as_ref().is_some_and(|diff| !diff.is_empty());
+    match item.binding.as_ref().filter(|_| is_wide || !has_diff) {
+        Some(binding) if binding.subjects.is_empty() => {
+            format!("{text}; {} for nobody", binding.role)
+        }
+        Some(binding) => format!(
+            "{text}; {} for {}",
+            binding.role,
+            binding.subjects.join(", ")
+        ),
+        None => text,
+    }
 }
 
 /// `admin by kubectl`, or `admin via namespace-controller` for a deletion that admin's own led to.
@@ -290,44 +321,6 @@ fn who(item: &Change) -> String {
         "" => actor(&user),
         name => format!("{} via {}", actor(&user), crate::output::escape(name)),
     }
-}
-
-pub(super) fn what(item: &Change, is_wide: bool) -> String {
-    let Some(change) = &item.change else {
-        return match &item.access {
-            Some(access) if access.count == 1 => access.detail.clone(),
-            // The column of times has the period.
-            Some(access) if access.count > 1 && item.event.source_time.is_some() => {
-                format!("{} ({} times)", access.detail, access.count)
-            }
-            Some(_) | None => item.event.happened.clone(),
-        };
-    };
-    let diff = item.diff.clone().unwrap_or_default();
-    if item.verb.as_deref() == Some("delete") {
-        let state = match change {
-            ChangeType::Updated => &ChangeType::Terminating,
-            other => other,
-        };
-        return match item.deleted_by.as_ref().map(|deletion| &deletion.key) {
-            Some(with) if Some(with) != item.key.as_ref() => {
-                format!("{state} with {}/{}", with.resource, with.name)
-            }
-            _ => state.to_string(),
-        };
-    }
-    if is_wide && !diff.is_empty() {
-        return Vec::from_iter(diff.iter().map(crate::commands::event_text::whole_field))
-            .join("; ");
-    }
-    // A search for a field gives its first value.
-    if let (ChangeType::Created, Some(first)) = (change, diff.first()) {
-        return format!("created; {}", field(first));
-    }
-    changes(
-        change,
-        &crate::commands::event_text::without_incidental(&diff),
-    )
 }
 
 /// An upper bound: from the first block with wide characters on, all but Latin letters, punctuation and arrows count as two columns.

@@ -92,7 +92,7 @@ impl Flags {
 }
 
 fn read(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
+    text_file::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
 }
 
 fn ca_of(connection: &Connection) -> Result<String> {

@@ -1,8 +1,8 @@
 //! Bootstrap tokens, OIDC and the token webhook.
 
 use super::fixture::{
-    CREDENTIAL_ID, Handler, answer, await_answer, body_of, ca, configuration, create, file, mock,
-    send, start, whoami_with,
+    CREDENTIAL_ID, Handler, answer, await_answer, body_of, ca, configuration, create, file, get,
+    mock, send, start, whoami_with,
 };
 use crate::wiring::listener::fixture::ADMIN;
 use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -13,6 +13,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use rcgen::KeyPair;
 use security::config::{AuthenticationConfig, TokenWebhookConfig};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -208,6 +209,26 @@ async fn oidc_tokens_are_verified_and_keys_and_issuers_change_without_a_restart(
             "{claims}"
         );
     }
+
+    // Only a token for this cluster, with a valid signature, names its holder in history.
+    for (key, holder, audience) in [
+        (&ec, "bob", "reckon"),
+        (&ec, "cat", "other"),
+        (&forged, "dan", "reckon"),
+    ] {
+        let mut expired = claims("exp", json!(now - 2));
+        expired["sub"] = json!(holder);
+        expired["aud"] = json!(audience);
+        assert_eq!(
+            whoami_with(&mut client, &key.sign(&expired)).await,
+            Err(401)
+        );
+    }
+    let mut admin = server.http2(ADMIN).await;
+    let (_, refusals) = get(&mut admin, "/reckon/v1/changes?verb=denied", &[]).await;
+    let holders = types::json::items(&refusals["items"]).iter();
+    let holders = BTreeSet::from_iter(holders.map(|it| it["actor"]["name"].as_str().unwrap()));
+    assert_eq!(holders, BTreeSet::from(["a:ann", "a:bob"]));
 
     let message = |claims: &Value| {
         format!(
