@@ -65,12 +65,16 @@ test("OIDC signs in, and returns to the link", async ({ page, cluster }) => {
   await expect(page.getByRole("link", { name: "kube-system" })).toBeVisible();
   expect(page.url()).toBe(link);
 
-  const data = { code: "made-up", verifier: "v", nonce: "n", redirectUri: link };
-  const refused = await page.request.post(`${cluster.server}/console/sign-in.json`, { data });
-  expect([refused.status(), (await refused.json()).message]).toEqual([
-    400,
-    expect.stringMatching(/refused the code.*invalid_grant/),
-  ]);
+  const callback = `${cluster.server}/console/callback`;
+  for (const [redirectUri, nonce, message] of [
+    [callback, "n", /refused the code: it answered 400 with invalid_grant$/],
+    [link, "n", /the path \/console\/callback/],
+    [callback, "", /nonce must not be empty/],
+  ] as const) {
+    const data = { code: "made-up", verifier: "v", nonce, redirectUri };
+    const refused = await page.request.post(`${cluster.server}/console/sign-in.json`, { data });
+    expect([refused.status(), (await refused.json()).message]).toEqual([400, expect.stringMatching(message)]);
+  }
 });
 
 test("another site cannot use 'reckon console'", async ({ page, cluster, request }) => {

@@ -51,6 +51,7 @@ test("a bad rollout is found, explained, restored, and the restore undone", asyn
     await page.getByRole("link", { name: "deployments/web" }).click();
     await openTab(page, "Blame");
     await expect(page.getByRole("row", { name: "example.com/web:1.5" }).last()).toContainText("admin as mallory");
+    await expect(page.getByRole("columnheader", { name: "Revision" })).toBeInViewport({ ratio: 1 });
   });
 
   await test.step("a restore mends it, after a dry run and a confirmation", async () => {

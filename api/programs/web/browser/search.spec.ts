@@ -28,3 +28,34 @@ test("a search finds existing and deleted objects of any kind", async ({ page, c
   await page.getByRole("navigation", { name: "Tabs" }).getByRole("link", { name: "YAML" }).click();
   await expect(page.getByRole("main")).toContainText('tea: "3"');
 });
+
+test("a search of history says what it searched", async ({ page, cluster }) => {
+  const served = await cluster.console();
+  await page.goto(served.url("history?resource=configmaps&user=nobody"));
+  await expect(page.getByText("No changes match")).toBeVisible();
+  await expect(page.getByText(/^Searched: changes, from the cluster's creation to/)).toBeVisible();
+
+  await page.goto(served.url("history?resource=configmaps&verb=read"));
+  await expect(page.getByText("Nothing matches in the part that was seen")).toBeVisible();
+  await expect(page.getByText(/^Not seen.*reads of configmaps/)).toBeVisible();
+});
+
+test("a running pod that is not ready is not drawn as good", async ({ page, cluster }) => {
+  const spec = { schedulerName: "none", containers: [{ name: "main", image: "example.com/app:1" }] };
+  cluster.apply([
+    namespace("unready"),
+    { apiVersion: "v1", kind: "ServiceAccount", metadata: { namespace: "unready", name: "app" } },
+  ]);
+  cluster.apply([
+    {
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { namespace: "unready", name: "app" },
+      spec: { ...spec, serviceAccountName: "app" },
+    },
+  ]);
+  cluster.kubectl('-n unready patch pod app --subresource status --type merge -p {"status":{"phase":"Running"}}');
+
+  await page.goto((await cluster.console()).url("resources?resource=pods&ns=unready"));
+  await expect(page.getByRole("row", { name: /app.*0\/1/ })).toContainText("NotReady");
+});

@@ -152,7 +152,7 @@ function ThemeSelect() {
       <span>Theme</span>
       <select value={theme} onChange={({ target }) => setTheme(target.value)}>
         {THEMES.map((name) => (
-          <option key={name}>{name}</option>
+          <option key={name} value={name}>{`Theme: ${name}`}</option>
         ))}
       </select>
     </label>

@@ -32,6 +32,12 @@ export function podTone(status: string): Tone {
   return STARTING.includes(status) || /^Init:\d/.test(status) ? "warn" : "bad";
 }
 
+/** kubectl's STATUS column says `Running` also for a pod that is not ready, which only its READY column, such as `1/2`, tells. */
+export function rowStatus(status: string, ready: string): string {
+  const [count, all] = ready.split("/");
+  return status === "Running" && all !== undefined && count !== all ? "NotReady" : status;
+}
+
 function podStatus(pod: KubeObject): string {
   if (pod.metadata.deletionTimestamp) return "Terminating";
   const { phase = "Pending", reason, containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};

@@ -67,6 +67,7 @@ export async function searchChanges(query: Query, limit: number, signal?: AbortS
     const page = await changePage({ ...query, limit: limit - found.items.length, continue: found.continue }, signal);
     found.items.push(...page.items);
     found.continue = page.continue;
+    if (page.unseen) found.unseen = [...(found.unseen ?? []), ...page.unseen];
     found.folded.statusUpdates += page.folded.statusUpdates;
     found.folded.other += page.folded.other;
   }

@@ -1,6 +1,6 @@
-// What an answer of history could not see.
+// What an answer of history has searched, and what it could not see.
 
-import type { Unseen } from "../api/types";
+import type { Coverage, Unseen } from "../api/types";
 import { visible } from "../format";
 
 const REASONS: Record<string, string> = {
@@ -11,7 +11,24 @@ const REASONS: Record<string, string> = {
   pruned: "because of pruning",
   unrecorded: "because it was not recorded",
   unknown: "because its recording is unknown",
+  outside: "because history has no such record",
 };
+
+/** `isUnfinished`: older pages have not been read yet. */
+export function Searched({ coverage, isUnfinished }: { coverage?: Coverage | null; isUnfinished: boolean }) {
+  if (!coverage) return null;
+  return (
+    <p className="muted">
+      {isUnfinished ? "Searched so far: only the newest of the" : "Searched:"} {visible(coverage.text)}.
+    </p>
+  );
+}
+
+/** What any of the pages could not see, each part once. */
+export function unseenOf(pages: { unseen?: Unseen[] }[]): Unseen[] {
+  const all = pages.flatMap((page) => page.unseen ?? []);
+  return [...new Map(all.map((one) => [`${one.reason} ${one.what}`, one])).values()];
+}
 
 export function NotSeen({ of = [] }: { of?: Unseen[] }) {
   return [...new Set(of.map(({ reason }) => reason))].map((reason) => (

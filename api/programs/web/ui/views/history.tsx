@@ -8,7 +8,7 @@ import { ChangePanel } from "../components/change-panel";
 import { ChangeTable } from "../components/change-table";
 import { CheckField, KindField, SelectField, TextField } from "../components/fields";
 import { Loaded } from "../components/states";
-import { NotSeen } from "../components/unseen";
+import { NotSeen, Searched, unseenOf } from "../components/unseen";
 import { count, momentText } from "../format";
 import { useParams } from "../state/location";
 
@@ -49,7 +49,8 @@ export function Search({ filter }: { filter: Query }) {
     ...caching(!at),
   });
   const changes = useMemo(() => query.data?.pages.flatMap((page) => page.items) ?? [], [query.data]);
-  const { unseen, horizon } = query.data?.pages[0] ?? {};
+  const coverage = query.data?.pages[0]?.coverage;
+  const unseen = unseenOf(query.data?.pages ?? []);
   const folded = query.data?.pages.reduce((sum, { folded }) => sum + folded.other + folded.statusUpdates, 0);
   return (
     <div className="with-panel">
@@ -61,7 +62,7 @@ export function Search({ filter }: { filter: Query }) {
               empty={
                 query.hasNextPage
                   ? "No changes match so far"
-                  : unseen?.length || horizon
+                  : unseen.length
                     ? "Nothing matches in the part that was seen"
                     : "No changes match"
               }
@@ -72,6 +73,7 @@ export function Search({ filter }: { filter: Query }) {
                 may read are searched.
               </p>
             )}
+            <Searched coverage={coverage} isUnfinished={query.hasNextPage} />
             <NotSeen of={unseen} />
             <p className="more">
               {count(changes.length, "change")} until {momentText(at)}

@@ -2,7 +2,7 @@
 
 import { useMemo, useState } from "react";
 import { TABLE } from "../api/client";
-import { isUnwell, nodeHealth, podTone } from "../api/health";
+import { isUnwell, nodeHealth, podTone, rowStatus } from "../api/health";
 import { keyOf, NODES, PODS, pathOf } from "../api/kinds";
 import type { KubeObject, List, Resources, Table } from "../api/kubernetes";
 import { useAt, useGet } from "../api/queries";
@@ -23,12 +23,12 @@ interface PodRow {
 
 function podsByNode(table?: Table): Map<string, PodRow[]> {
   const column = (title: string) => table?.columnDefinitions.findIndex(({ name }) => name === title) ?? -1;
-  const [name, status, node] = [column("Name"), column("Status"), column("Node")];
+  const [name, ready, status, node] = [column("Name"), column("Ready"), column("Status"), column("Node")];
   const byNode = new Map<string, PodRow[]>();
   for (const { cells } of table?.rows ?? []) {
     const pods = byNode.get(String(cells[node])) ?? [];
     byNode.set(String(cells[node]), pods);
-    pods.push({ name: String(cells[name]), status: String(cells[status]) });
+    pods.push({ name: String(cells[name]), status: rowStatus(String(cells[status]), String(cells[ready])) });
   }
   return byNode;
 }

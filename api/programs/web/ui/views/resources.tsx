@@ -3,7 +3,7 @@
 import { useInfiniteQuery } from "@tanstack/react-query";
 import { useMemo } from "react";
 import { json, pathAt, TABLE, withQuery } from "../api/client";
-import { podTone } from "../api/health";
+import { podTone, rowStatus } from "../api/health";
 import { type Kind, keyOf, pathOf, resourceOf, useKinds } from "../api/kinds";
 import type { Table } from "../api/kubernetes";
 import { caching } from "../api/queries";
@@ -56,12 +56,17 @@ export function Resources() {
 }
 
 function columnsOf(kind: Kind, table: Table | undefined, wide: boolean, ns?: string): Column<Row>[] {
+  const ready = table?.columnDefinitions.findIndex(({ name }) => name === "Ready") ?? -1;
   const columns = (table?.columnDefinitions ?? []).flatMap(({ name, priority }, index): Column<Row>[] => {
-    const value = ({ cells }: Row) => visible(String(cells[index] ?? ""));
+    const isPodStatus = kind.plural === "pods" && name === "Status";
+    const value = ({ cells }: Row) => {
+      const text = visible(String(cells[index] ?? ""));
+      return isPodStatus ? rowStatus(text, String(cells[ready])) : text;
+    };
     let cell: Column<Row>["cell"];
     if (index === 0)
       cell = (row) => (row.object ? <ObjectLink of={keyOf(kind, row.object)}>{value(row)}</ObjectLink> : value(row));
-    if (kind.plural === "pods" && name === "Status") cell = (row) => <Badge text={value(row)} tone={podTone(value(row))} />;
+    if (isPodStatus) cell = (row) => <Badge text={value(row)} tone={podTone(value(row))} />;
     return priority === 0 || wide ? [{ title: name, value, cell }] : [];
   });
   const namespace: Column<Row> = { title: "Namespace", value: ({ object }) => object?.metadata.namespace ?? "" };

@@ -19,7 +19,7 @@ interface Row {
 }
 
 const COLUMNS: Column<Row>[] = [
-  { title: "Field", value: ({ path }) => visible(path), className: "mono long" },
+  { title: "Field", value: ({ path }) => visible(path), className: "mono path-cell" },
   { title: "Value", value: ({ value }) => valueText(value), className: "mono" },
   {
     title: "Set by",
