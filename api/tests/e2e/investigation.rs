@@ -16,6 +16,27 @@ fn an_auditor_gets_true_evidence() {
 }
 
 #[test]
+#[ignore = "system"]
+fn a_mirror_answers_only_for_the_time_since_it_began() {
+    if ["kube-apiserver", "etcd"]
+        .map(prerequisites::program)
+        .iter()
+        .all(Option::is_some)
+    {
+        passes("investigation/mirror_evidence.py", &[reckon()]);
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn full_nine_of_ten_searches_without_faults_have_no_caveat() {
+    passes(
+        "investigation/drawn_searches.py",
+        &[reckon(), "2", "200", "300", "--no-faults"],
+    );
+}
+
+#[test]
 #[ignore = "long"]
 fn full_a_thousand_searches_equal_an_independent_record() {
     passes(

@@ -139,6 +139,20 @@ fn commands_take_the_kubeconfigs_that_kubectl_takes() {
     utf16.pop();
     site.check(&utf16, "not valid UTF-16");
 
+    for name in ["user.key", "user.crt", "token"] {
+        let path = folder.path().join(name);
+        let text = fs::read_to_string(&path).unwrap().replace('\n', "\r\n");
+        let marked = format!("\u{feff}{text}");
+        let bytes = marked.encode_utf16().flat_map(u16::to_le_bytes);
+        fs::write(path, Vec::from_iter(bytes)).unwrap();
+    }
+    for (user, expected) in [
+        ("client-certificate: user.crt, client-key: user.key", WORKS),
+        ("tokenFile: token", "(Unauthorized)"),
+    ] {
+        site.check(site.text("+", user).as_bytes(), expected);
+    }
+
     // A refused credential says nothing about the cluster's health.
     fs::write(folder.path().join("config"), site.text("+", "token: abc")).unwrap();
     let said = said_by(&run(

@@ -1,9 +1,15 @@
 """One server that a test stops, kills and starts again, with the kubeconfigs of its users."""
 
+import base64
 import contextlib
 import datetime
+import hashlib
+import http.client
+import json
 import os
+import re
 import signal
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -14,7 +20,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "adoption"))
 from peer import Api, wait_until
 
-__all__ = ["SECRETS", "Api", "Server", "now", "quiet_moment", "server"]
+__all__ = ["SECRETS", "Api", "Server", "certificate_id", "now", "quiet_moment", "server", "token_id"]
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 
@@ -29,6 +35,16 @@ def quiet_moment() -> str:
     moment = now()
     time.sleep(0.15)
     return moment
+
+
+def certificate_id(api: Api) -> str:
+    """As Kubernetes' audit log has it."""
+    pem = base64.b64decode(re.findall(r"client-certificate-data: (\S+)", api.kubeconfig.read_text())[0]).decode()
+    return "X509SHA256=" + hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()
+
+
+def token_id(token: str) -> str:
+    return "JTI=" + str(json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["jti"])
 
 
 class Server:
@@ -50,6 +66,14 @@ class Server:
     def user(self, name: str, *groups: str) -> Api:
         self.admin.run(f"reckon kubeconfig --user {name} {' '.join(f'--group {it}' for it in groups)} >{name}.conf")
         return Api(Path(f"{name}.conf").resolve())
+
+    def with_token(self, token: str) -> Api:
+        """Only for `send` and `get`."""
+        api = Api(self.admin.kubeconfig)
+        tls = ssl.create_default_context(cafile="data/pki/ca.crt")
+        api.connection = http.client.HTTPSConnection(api.connection.host, api.connection.port, context=tls, timeout=90)
+        api.headers = {"Authorization": f"Bearer {token}"}
+        return api
 
 
 @contextlib.contextmanager

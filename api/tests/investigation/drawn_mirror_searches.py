@@ -6,14 +6,18 @@ import random
 import sys
 import time
 
-from audited_server import SECRETS, now, quiet_moment
+from audited_server import now, quiet_moment
 from peer import Api, Peer, start, wait_until
-from search_record import Act, Hole, Record, Search
+from search_record import LONG_AGO, Act, Hole, Record, Search
 
 NAMES = ["a", "b", "c"]
 USERS = ["ann", "bob"]
-WEIGHTS = {"update": 12, "read": 3, "kill the mirror": 2, "kill both": 1}
+RESOURCES = ["secrets", "secrets", "configmaps"]
+WEIGHTS = {"patch": 12, "read": 3, "denied": 2, "kill the mirror": 2, "kill both": 1}
 FLAGS = ("admin.kubeconfig", "--audit-log=audit.log")
+# The source's audit log leaves ConfigMaps out, so the authors of their changes are unknown.
+AUDIT_RULES = [{"level": "None", "resources": [{"group": "", "resources": ["configmaps"]}]}, {"level": "Metadata", "users": ["admin"]}]
+ACTS_BEFORE_THE_MIRROR = 6
 # An author arrives by the audit log, after the change.
 AUTHORS_DELAY_S = 8
 
@@ -22,24 +26,35 @@ class History:
     def __init__(self, peer: Peer, rng: random.Random) -> None:
         self.peer = peer
         self.rng = rng
-        self.record = Record(holes=[Hole(("read",), "", "9")])
-        for name in NAMES:
-            peer.source.send("POST", SECRETS, {"metadata": {"name": name}})
+        self.record = Record(holes=[Hole(("read", "denied"), "", "9"), Hole(("update",), "", "9", authors_of="configmaps")])
+        for resource in set(RESOURCES):
+            for name in NAMES:
+                peer.source.send("POST", f"/api/v1/namespaces/default/{resource}", {"metadata": {"name": name}})
+        self.moments = [quiet_moment()]
+        for _ in range(ACTS_BEFORE_THE_MIRROR):
+            self.act("patch", is_mirrored=False)
+
         peer.start_mirror(*FLAGS)
         time.sleep(2)
-        self.moments = [quiet_moment()]
+        self.record.holes.append(Hole(("update",), "", now()))
+        self.moments.append(quiet_moment())
 
     def act(self, verb: str, is_mirrored: bool) -> None:
-        user = self.rng.choice(USERS)
-        path = f"{SECRETS}/{self.rng.choice(NAMES)}"
+        user, resource, name = self.rng.choice(USERS), self.rng.choice(RESOURCES), self.rng.choice(NAMES)
+        path = f"/api/v1/namespaces/default/{resource}/{name}"
         api = Api(self.peer.source.kubeconfig)
-        api.headers = {"Impersonate-User": user, "Impersonate-Group": "system:masters"}
+        api.headers = {"Impersonate-User": user, "Impersonate-Group": "nobody" if verb == "denied" else "system:masters"}
         labels = {"step": str(len(self.moments))}
-        answer = api.send("PATCH", path, {"metadata": {"labels": labels}}) if verb == "update" else api.get(path)
-        if verb == "update" and is_mirrored:
+        try:
+            api.send("PATCH", path, {"metadata": {"labels": labels}}) if verb == "patch" else api.get(path)
+        except RuntimeError as error:
+            assert verb == "denied" and ": 403 " in str(error), error
+        if verb == "patch" and is_mirrored:
             wait_until("the change arrives", lambda: self.peer.mirror.get(path)["metadata"].get("labels") == labels)
         self.moments.append(quiet_moment())
-        self.record.acts.append(Act(user, verb, answer["metadata"]["name"], self.moments[-2], self.moments[-1]))
+        # Without an audit record, a mirror cannot tell a patch from an update.
+        verb = "update" if verb == "patch" else verb
+        self.record.acts.append(Act("admin", verb, resource, "default", name, self.moments[-2], self.moments[-1], impersonated=user))
 
     def step(self) -> None:
         sort = self.rng.choices(list(WEIGHTS), list(WEIGHTS.values()))[0]
@@ -50,7 +65,7 @@ class History:
         last_heard = next((it.after for it in reversed(self.record.acts) if it.verb == "update"), "")
         self.peer.kill_mirror()
         for _ in range(self.rng.choice([1, 3])):
-            self.act("update", is_mirrored=False)
+            self.act("patch", is_mirrored=False)
         if sort == "kill both":
             # The watch cache is lost, so the mirror lists again.
             with self.peer.apiserver_killed():
@@ -63,20 +78,28 @@ class History:
     def judge_a_search(self) -> str:
         first = self.rng.randrange(len(self.moments) - 1)
         last = min(first + self.rng.choice([1, 2, 5, 1000]), len(self.moments) - 1)
-        verb = self.rng.choice(["update"] * 5 + ["read"])
-        search = Search(verb, "secrets", self.rng.choice(["", *USERS]), self.rng.choice(["", *NAMES]), self.moments[first], self.moments[last])
+        search = Search(
+            verb=self.rng.choice(["update"] * 6 + ["read", "denied"]),
+            resource=self.rng.choice(RESOURCES),
+            namespace="default",
+            name=self.rng.choice(["", *NAMES]),
+            user=self.rng.choice(["", *USERS]),
+            credential="",
+            since=self.rng.choice([self.moments[first]] * 6 + [LONG_AGO, ""]),
+            until=self.moments[last],
+        )
         return self.record.judge(self.peer.mirror, search, [])
 
 
 def main(program: str, seed: int, steps: int, searches: int) -> None:
-    with start(program, [{"level": "Metadata", "users": ["admin"]}]) as peer:
+    with start(program, AUDIT_RULES) as peer:
         history = History(peer, random.Random(seed))
         for _ in range(steps):
             history.step()
         time.sleep(AUTHORS_DELAY_S)
         verdicts = collections.Counter(history.judge_a_search() for _ in range(searches))
-        print(f"seed {seed}: {len(history.record.acts)} acts, {len(history.record.holes) - 1} outages of the mirror; {dict(verdicts)}")
-        assert verdicts["equal"] >= searches // 5
+        print(f"seed {seed}: {len(history.record.acts)} acts, {len(history.record.holes) - 3} outages of the mirror; {dict(verdicts)}")
+        assert verdicts["no caveat"] >= searches // 5
 
 
 if __name__ == "__main__":

@@ -83,7 +83,14 @@ fn put_the_keys_back(lab: &Lab) {
         "only the backups have the key of the Secrets",
     );
     let restore = format!("{RESTORE_KEYS} --pki-dir s2/data/pki");
-    lab.says(&restore, "Wrote the CA's key");
+    lab.sh("echo damaged >s2/data/pki/ca.key");
+    lab.refused(
+        &restore,
+        "ca.key is damaged, or the key of another CA: move that one file away",
+    );
+    lab.sh("rm s2/data/pki/ca.key; iconv -t UTF-16 recovery.key >saved-on-windows.key");
+    let from_windows = restore.replace("recovery.key", "saved-on-windows.key");
+    lab.says(&from_windows, "Wrote the CA's key");
     lab.sh("diff <(grep -v '^#' lost.key) s2/data/pki/secrets.key");
     assert_eq!(
         lab.sh("stat -c %a s2/data/pki/{ca,secrets}.key"),
