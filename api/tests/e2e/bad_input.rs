@@ -1,4 +1,4 @@
-//! What is no good is refused with the Status that Kubernetes gives, and leaves no event. A row is a request and its answer.
+//! What is no good is refused with the Status that Kubernetes gives, and leaves no event but the record of a refusal. A row is a request and its answer.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -52,9 +52,17 @@ fn each_gets_its_status_and_leaves_no_event() {
         rows.len() * 3,
         failed.join("\n")
     );
+
+    settled_revision(&cluster);
+    let later = format!("/reckon/v1/events?from={}", quiet + 1);
+    let (_, events) = send(&api, Method::GET, &later, JSON, "");
+    let events = events["items"].as_array().unwrap();
+    let writes = events
+        .iter()
+        .filter(|it| it["intentText"] != "record an access");
     assert_eq!(
-        settled_revision(&cluster),
-        quiet,
+        Vec::from_iter(writes),
+        [&Value::Null; 0],
         "what was refused left an event"
     );
     cluster.stop();

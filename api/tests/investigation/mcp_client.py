@@ -44,7 +44,7 @@ async def main() -> None:
         await call("get", r"^NAME +TYPE +DATA.*\nweb +Opaque", object="secrets", at=earlier)
         await call("logs", "not found", True, pod="none")
         for secret in ("secret/web", "secrets"):
-            await call("history", "rotator.*password", object=secret)
+            await call("history", r"rotator.*password[\s\S]*Searched: changes", object=secret)
             await call("diff", "password", object=secret, **{"from": earlier})
         await call("blame", "password", object="secret/web")
         await call("why", "rotator.*password", object="deployment/web")

@@ -12,6 +12,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("shares", ""),
     ("raft", "seams tasks"),
     ("encoding", ""),
+    ("text-file", "encoding"),
     ("eventstore", "encoding"),
     ("eventstore-disk", "eventstore seams"),
     ("types", "encoding"),
@@ -34,7 +35,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("outbound", ""),
     (
         "apiserver",
-        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares tasks types",
+        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares tasks text-file types",
     ),
     ("past", "eventstore kinds protocol schema types"),
     ("gitops", "encoding eventstore kinds past protocol types"),
@@ -54,7 +55,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("archive-planner", "eventstore"),
     (
         "archive",
-        "apiserver archive-planner eventstore eventstore-disk outbound protocol raft-storage replica seams tasks types",
+        "apiserver archive-planner eventstore eventstore-disk outbound protocol raft-storage replica seams tasks text-file types",
     ),
     (
         "audit",
@@ -82,7 +83,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound protocol raft-grpc reconcilers replica seams tasks types",
+        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound protocol raft-grpc reconcilers replica seams tasks text-file types",
     ),
     (
         "nodes",
@@ -90,7 +91,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security shares tasks types why",
+        "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security shares tasks text-file types why",
     ),
     ("fakes", "seams"),
     ("seed-runner", "fakes seams"),
@@ -111,7 +112,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("prerequisites", ""),
     (
         "client",
-        "atomic-file checkpoint encoding eventstore kinds outbound protocol release-gate types web",
+        "atomic-file checkpoint encoding eventstore kinds outbound protocol release-gate text-file types web",
     ),
     (
         "adoption",
@@ -120,7 +121,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver archive atomic-file audit checkpoint client eventstore eventstore-disk nodes outbound protocol recovery replay replica restore seams security server simulations tasks types web",
+        "adoption agent apiserver archive atomic-file audit checkpoint client eventstore eventstore-disk nodes outbound protocol recovery replay replica restore seams security server simulations tasks text-file types web",
     ),
 ];
 

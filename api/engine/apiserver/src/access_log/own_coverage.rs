@@ -12,10 +12,11 @@ use tokio::time::Instant;
 
 use super::coverage::{Beginning, ClusterCoverage, RENEWAL_MS, ServerCoverage, Start};
 use super::tally::Unwritten;
-use crate::request::limits::REQUEST_TIMEOUT;
 
 /// Short, because a stopping server waits for it.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A request that is under way when the level rises may have begun on a server that had not applied it. Most end within this time.
+const REQUEST_UNDER_WAY_MS: i64 = 60_000;
 const KIND: &str = "Coverage";
 
 pub(super) struct OwnCoverage {
@@ -136,9 +137,7 @@ fn beginning_of_credentials(replica: &Replica) -> Beginning {
         return Beginning { time: None };
     }
 
-    // A request that is under way may have begun on a server that had not applied the new level.
-    let under_way_ms = REQUEST_TIMEOUT.as_millis() as i64;
     Beginning {
-        time: Some(replica.now().plus_ms(under_way_ms)),
+        time: Some(replica.now().plus_ms(REQUEST_UNDER_WAY_MS)),
     }
 }

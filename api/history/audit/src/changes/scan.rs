@@ -8,13 +8,14 @@ use super::indexed::Entered;
 use super::item::{self, Item};
 use super::range::{Revisions, before_horizon};
 use super::request::Search;
+use crate::last_change::is_baseline;
 use crate::managed::{self, PageLinks};
 use crate::viewer::Viewer;
 use crate::{certificates, mutations};
 use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{Actor, Certainty, ChangeRecord, Envelope, Intent, Retention};
+use eventstore::{ChangeRecord, Envelope, Retention};
 use eventstore_disk::{Origin, ReadError, Store, Verb};
 use gitops::Link;
 use kinds::catalog::Catalog;
@@ -264,8 +265,7 @@ impl Scan<'_> {
             return true;
         }
 
-        let is_unknown = matches!(&*author, Actor::Mirrored(it) if it.certainty != Certainty::Exact)
-            && event.intent != Intent::Listed { is_first: true };
+        let is_unknown = author.name().is_empty() && !is_baseline(event);
         let would_match = |record: &ChangeRecord| {
             filter.matches_key(&record.key)
                 && filter.matches_verb(Verb::of(event, Some(record)))
