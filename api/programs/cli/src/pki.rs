@@ -1,7 +1,8 @@
 //! The cluster's certificates: one certificate authority (CA) signs those of servers, agents and the administrator.
 //!
 //! Each start reuses them, and reissues with the same key any certificate whose issuer or expiry differs from the CA's or whose names
-//! changed. Only an operator changes the CA key, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
+//! changed. A reissued certificate keeps its start, so that one from a clock that was far ahead is valid once that is corrected.
+//! Only an operator changes the CA key, because copied kubeconfigs must keep working. An unusable key or CA is reported and never replaced.
 
 pub mod saved;
 
@@ -19,7 +20,7 @@ use rcgen::{
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use security::authority::issued::serial_number;
+use security::authority::issued::{Issued, serial_number};
 use security::authority::renewal::is_issued_by;
 use security::authority::{Authority, RENEW_S, SERVED_NAMES, SERVERS_GROUP};
 use x509_parser::extensions::GeneralName;
@@ -102,7 +103,13 @@ impl Pki {
             (Some(pem), Some(ends_s)) => (pem, ends_s),
             (known, _) => {
                 let ends_s = now_s + AUTHORITY_S;
-                let mut params = params(AUTHORITY_NAME, None, now_s, ends_s);
+                let before = known.as_deref().and_then(CertificateInfo::parse);
+                let mut params = params(
+                    AUTHORITY_NAME,
+                    None,
+                    start_s(before.as_ref(), now_s),
+                    ends_s,
+                );
                 params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
                 params.key_usages = vec![
                     KeyUsagePurpose::KeyCertSign,
@@ -233,24 +240,31 @@ impl Pki {
     ) -> Result<Pair> {
         let key = key(&self.directory, file)?;
         let certificate = format!("pki/{file}.crt");
-        let fits = |pem: &String| {
-            CertificateInfo::parse(pem).is_some_and(|info| {
+        let known = read(&self.directory, &format!("{file}.crt"))?;
+        let before = known.as_deref().and_then(CertificateInfo::parse);
+        let unchanged = known.filter(|pem| {
+            before.as_ref().is_some_and(|info| {
                 info.key == key.public_key_raw()
                     && is_issued_by(pem.as_bytes(), self.authority_pem.as_bytes())
-                    && info.begins_s <= self.now_s
-                    && info.ends_s == self.ends_s
                     && names.as_ref().is_none_or(|names| info.names == *names)
             })
-        };
-        let known = read(&self.directory, &format!("{file}.crt"))?.filter(fits);
-        let certificate_pem = match known {
-            Some(pem) => pem,
-            None => {
-                let mut params = params(common_name, Some(organization), self.now_s, self.ends_s);
+        });
+        let has_right_dates = before
+            .as_ref()
+            .is_some_and(|info| info.begins_s <= self.now_s && info.ends_s == self.ends_s);
+
+        let certificate_pem = match unchanged {
+            Some(pem) if has_right_dates => pem,
+            unchanged => {
+                // A revocation by name covers what was issued before it, so a time of issue in the future would escape it.
+                let renewed = unchanged.and_then(|pem| Issued::from_pem(pem.as_bytes()));
+                let issued_ms = renewed.map_or(self.now_ms, |it| it.issued_ms.min(self.now_ms));
+                let begins_s = start_s(before.as_ref(), self.now_s);
+                let mut params = params(common_name, Some(organization), begins_s, self.ends_s);
                 params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
                 params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
                 params.use_authority_key_identifier_extension = true;
-                let serial = serial_number(self.now_ms).map_err(anyhow::Error::msg)?;
+                let serial = serial_number(issued_ms).map_err(anyhow::Error::msg)?;
                 params.serial_number = Some(serial);
                 if let Some(names) = names {
                     params
@@ -306,11 +320,16 @@ fn read(directory: &Directory, name: &str) -> Result<Option<String>> {
     }
 }
 
-/// From yesterday, for the clocks of several machines never agree.
+/// The start of a certificate that replaces `before`. It is yesterday at the latest, because the clocks of several machines never agree.
+fn start_s(before: Option<&CertificateInfo>, now_s: i64) -> i64 {
+    let yesterday_s = now_s - DAY_S;
+    before.map_or(yesterday_s, |it| it.begins_s.min(yesterday_s))
+}
+
 fn params(
     common_name: &str,
     organization: Option<&str>,
-    now_s: i64,
+    begins_s: i64,
     ends_s: i64,
 ) -> CertificateParams {
     let mut params = CertificateParams::default();
@@ -325,7 +344,7 @@ fn params(
     }
     let at =
         |unix_s: i64| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_s.max(0) as u64);
-    params.not_before = at(now_s - DAY_S);
+    params.not_before = at(begins_s);
     params.not_after = at(ends_s);
     params
 }

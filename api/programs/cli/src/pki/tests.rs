@@ -45,6 +45,25 @@ fn what_is_kept_and_what_is_signed_anew() {
     check(3_286, &["10.1.2.3"], [false, false, true, false]);
 }
 
+#[test]
+fn a_clock_that_was_far_ahead_leaves_valid_certificates() {
+    let folder = tempfile::tempdir().unwrap();
+    let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
+    let [ca, server, _, admin] = pems(folder.path(), now, &[]);
+    let ahead = pems(folder.path(), now + TimeDelta::days(20 * 365), &[]);
+
+    let [new_ca, new_server, _, new_admin] = &ahead;
+    let info = |pem: &str| CertificateInfo::parse(pem).unwrap();
+    for (old, new) in [(&ca, new_ca), (&server, new_server), (&admin, new_admin)] {
+        assert_eq!(info(new).begins_s, info(old).begins_s);
+        assert!(info(new).ends_s > info(old).ends_s);
+    }
+    let issued = Issued::from_pem(new_admin.as_bytes()).unwrap();
+    assert_eq!(issued.issued_ms, now.timestamp_millis());
+
+    assert_eq!(pems(folder.path(), now, &[]), ahead);
+}
+
 /// As `up` signed for a year once.
 #[test]
 fn what_ends_before_the_authority_is_signed_anew() {
