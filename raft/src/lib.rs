@@ -69,4 +69,5 @@ pub use state_machine::{
 };
 pub use status::{Role, Status};
 pub use term::{AllowsTermIds, term_number};
+pub use transport::transfer_time;
 pub use types::{Member, NodeId, Position};

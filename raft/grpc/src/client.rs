@@ -35,6 +35,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval and timeout of keep-alive pings on a connection with open calls.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// On the bulk connection, a ping waits behind the data that the socket has buffered.
+const BULK_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// HTTP/2's default window would cost a round trip per 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
@@ -126,6 +128,10 @@ impl TonicNetwork {
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         let tls = tls.domain_name(&to.name);
+        let keep_alive_timeout = match traffic {
+            Traffic::Bulk => BULK_KEEP_ALIVE_TIMEOUT,
+            Traffic::Small | Traffic::Duplex => KEEP_ALIVE_TIMEOUT,
+        };
         let endpoint = Endpoint::from_shared(format!("https://{}", to.address))
             .and_then(|endpoint| match verifier {
                 Some(verifier) => endpoint.tls_config_with_verifier(tls, verifier),
@@ -135,7 +141,7 @@ impl TonicNetwork {
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
+            .keep_alive_timeout(keep_alive_timeout)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         if connections.len() >= CONNECTIONS_MAX {

@@ -60,8 +60,15 @@ impl Evidence {
             Ancestry::TooOld => !self.history(own).has_ids(),
             Ancestry::Same | Ancestry::Descendant | Ancestry::Diverged | Ancestry::TooNew => false,
         };
+        // A peer sends only the recent terms until it knows how many this server lacks, so either side may reach further back.
         if is_further {
-            self.ahead = Some(their_history.clone());
+            let mut further = their_history.clone();
+            if let Some(known) = &self.ahead {
+                further.extend_back(known);
+            }
+            self.ahead = Some(further);
+        } else if let Some(ahead) = &mut self.ahead {
+            ahead.extend_back(their_history);
         }
         for (member, position) in &theirs.members {
             let is_in_history = self.history(own).contains(*position);

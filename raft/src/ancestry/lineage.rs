@@ -2,14 +2,24 @@
 //!
 //! A term with an id has one leader in all histories. So two logs that have an entry of that term agree on everything before it.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::term::has_id;
 use crate::types::Position;
 
-/// The last entry of each term in a log, oldest first, also of purged terms. The oldest may be forgotten. A stored and a wire format.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Lineage(Vec<Position>);
+/// The last entry of each term in a log, oldest first, also of purged terms. The oldest may be missing. A stored and a wire format.
+///
+/// Every Raft message needs the lineage of the committed entries, so a clone and a prefix share the earlier terms.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(from = "Vec<Position>", into = "Vec<Position>")]
+pub(crate) struct Lineage {
+    /// Its first `count` entries are those before `last`.
+    shared: Arc<Vec<Position>>,
+    count: usize,
+    last: Option<Position>,
+}
 
 /// How one server's committed entries relate to another's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,33 +55,48 @@ pub(crate) fn compare(own: &Lineage, other: &Lineage) -> Ancestry {
 impl Lineage {
     /// Of a log of which only the last entry is known.
     pub(crate) fn ending_at(last: Option<Position>) -> Self {
-        Self(Vec::from_iter(last))
+        Self {
+            last,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn last(&self) -> Option<Position> {
-        self.0.last().copied()
+        self.last
+    }
+
+    pub(crate) fn terms(&self) -> usize {
+        self.count + usize::from(self.last.is_some())
+    }
+
+    pub(crate) fn starts_before(&self, other: &Self) -> bool {
+        let first_terms = self.get(0).zip(other.get(0));
+        first_terms.is_some_and(|(own, other)| own.term < other.term)
     }
 
     /// Whether its last term has an id. Otherwise none has, and equal positions prove nothing.
     pub(crate) fn has_ids(&self) -> bool {
-        self.last().is_some_and(|last| has_id(last.term))
+        self.last.is_some_and(|last| has_id(last.term))
     }
 
     /// Records an appended entry.
     pub(crate) fn push(&mut self, position: Position) {
-        match self.0.last_mut() {
-            Some(last) if last.term == position.term => *last = position,
-            _ => self.0.push(position),
+        let before = self.last.replace(position);
+        if let Some(end) = before.filter(|it| it.term != position.term) {
+            let earlier = Arc::make_mut(&mut self.shared);
+            earlier.truncate(self.count);
+            earlier.push(end);
+            self.count += 1;
         }
     }
 
     /// None if the entry is older than the oldest known term.
     pub(crate) fn contains(&self, entry: Position) -> Option<bool> {
-        if let Some(at) = self.find(entry.term) {
-            return Some(entry.index <= self.0[at].index);
+        if let Some(end) = self.end_of(entry.term) {
+            return Some(entry.index <= end.index);
         }
-        let is_older = |first: &Position| entry.term < first.term && entry.index < first.index;
-        (!self.0.first().is_some_and(is_older)).then_some(false)
+        let is_older = |first: Position| entry.term < first.term && entry.index < first.index;
+        (!self.get(0).is_some_and(is_older)).then_some(false)
     }
 
     /// Whether every log that has `later` also has `entry`. None if this lineage does not tell.
@@ -79,38 +104,109 @@ impl Lineage {
         if entry.term >= later.term {
             return Some(entry.term == later.term && entry.index <= later.index);
         }
-        self.find(later.term)?;
+        self.end_of(later.term)?;
         self.contains(entry)
     }
 
     /// The lineage of a log that ends at `last`. None if this one lacks that term.
     pub(crate) fn up_to(&self, last: Position) -> Option<Self> {
-        let mut ends = self.0[..self.find(last.term)?].to_vec();
-        ends.push(last);
-        Some(Self(ends))
+        self.end_of(last.term)?;
+        Some(Self {
+            shared: self.shared.clone(),
+            count: self.count_before(last.term),
+            last: Some(last),
+        })
     }
 
     /// The last entry that both have. None if they remember no common term.
     pub(crate) fn fork(&self, other: &Self) -> Option<Position> {
-        let mut ends = self.0.iter().rev();
-        ends.find_map(|own| Some(other.0[other.find(own.term)?].min(*own)))
+        let mut ends = self.ends().rev();
+        ends.find_map(|own| Some(other.end_of(own.term)?.min(own)))
     }
 
     /// The index of the first entry of a later term. None if there is none, or the term before it is forgotten.
     pub(crate) fn first_index_after(&self, term: u64) -> Option<u64> {
-        let later = self.0.partition_point(|end| end.term <= term);
-        let before = self.0.get(later.checked_sub(1)?)?;
-        (later < self.0.len()).then_some(before.index + 1)
+        let later = self.count_before(term.checked_add(1)?);
+        self.get(later)?;
+        Some(self.get(later.checked_sub(1)?)?.index + 1)
     }
 
-    /// Remembers only `count` terms before that of `purged`.
-    pub(crate) fn forget_before(&mut self, purged: Position, count: usize) {
-        let older = self.0.partition_point(|end| end.term < purged.term);
-        self.0.drain(..older.saturating_sub(count));
+    /// The part from `term` on, with `count` terms before it. It has the last term in any case.
+    pub(crate) fn since(&self, term: u64, count: usize) -> Self {
+        let skipped = self
+            .count_before(term)
+            .min(self.count)
+            .saturating_sub(count);
+        if skipped == 0 {
+            return self.clone();
+        }
+        Self::from(Vec::from_iter(self.ends().skip(skipped)))
     }
 
-    fn find(&self, term: u64) -> Option<usize> {
-        self.0.binary_search_by_key(&term, |end| end.term).ok()
+    /// Adds the terms before its first one, if `other` has that term. The term's id proves that they are the same.
+    pub(crate) fn extend_back(&mut self, other: &Self) {
+        let Some(first) = self.get(0).filter(|it| has_id(it.term)) else {
+            return;
+        };
+        let older = other.count_before(first.term);
+        if older > 0 && other.end_of(first.term).is_some() {
+            *self = Self::from(Vec::from_iter(other.ends().take(older).chain(self.ends())));
+        }
+    }
+
+    fn earlier(&self) -> &[Position] {
+        &self.shared[..self.count]
+    }
+
+    fn ends(&self) -> impl DoubleEndedIterator<Item = Position> {
+        self.earlier().iter().copied().chain(self.last)
+    }
+
+    fn get(&self, number: usize) -> Option<Position> {
+        let earlier = self.earlier().get(number).copied();
+        earlier.or(self.last.filter(|_| number == self.count))
+    }
+
+    /// The number of its terms that are lower than `term`.
+    fn count_before(&self, term: u64) -> usize {
+        let is_lower = |end: &Position| end.term < term;
+        self.earlier().partition_point(is_lower) + self.last.into_iter().filter(is_lower).count()
+    }
+
+    fn end_of(&self, term: u64) -> Option<Position> {
+        self.get(self.count_before(term))
+            .filter(|end| end.term == term)
+    }
+}
+
+impl From<Vec<Position>> for Lineage {
+    fn from(mut ends: Vec<Position>) -> Self {
+        let last = ends.pop();
+        Self {
+            count: ends.len(),
+            shared: Arc::new(ends),
+            last,
+        }
+    }
+}
+
+impl From<Lineage> for Vec<Position> {
+    fn from(lineage: Lineage) -> Self {
+        lineage.ends().collect()
+    }
+}
+
+impl PartialEq for Lineage {
+    fn eq(&self, other: &Self) -> bool {
+        self.last == other.last && self.earlier() == other.earlier()
+    }
+}
+
+impl Eq for Lineage {}
+
+impl std::fmt::Debug for Lineage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.ends()).finish()
     }
 }
 
@@ -125,7 +221,7 @@ impl Lineage {
                 index: index.parse().unwrap(),
             }
         };
-        Self(text.split_whitespace().map(position).collect())
+        Self::from(Vec::from_iter(text.split_whitespace().map(position)))
     }
 }
 
@@ -187,15 +283,65 @@ mod tests {
     }
 
     #[test]
-    fn only_purged_terms_are_forgotten() {
-        for (purged, count, expected) in [
-            ("3.6", 0, "3.7 4.9"),
-            ("3.6", 1, "2.5 3.7 4.9"),
-            ("3.6", 9, "1.2 2.5 3.7 4.9"),
+    fn a_part_begins_some_terms_before_a_given_one() {
+        for (term, count, expected) in [
+            (3, 0, "3.7 5.9"),
+            (3, 1, "2.5 3.7 5.9"),
+            (3, 9, "1.2 2.5 3.7 5.9"),
+            (4, 1, "3.7 5.9"),
+            (0, 0, "1.2 2.5 3.7 5.9"),
+            (u64::MAX, 0, "5.9"),
+            (u64::MAX, 1, "3.7 5.9"),
         ] {
-            let mut lineage = Lineage::parse("1.2 2.5 3.7 4.9");
-            lineage.forget_before(position(purged), count);
-            assert_eq!(lineage, Lineage::parse(expected));
+            let part = Lineage::parse("1.2 2.5 3.7 5.9").since(term, count);
+            assert_eq!(part, Lineage::parse(expected), "{term} {count}");
         }
+    }
+
+    #[test]
+    fn a_prefix_grows_apart_from_its_source() {
+        let whole = Lineage::parse("1.2 2.5 3.7");
+        let mut prefix = whole.up_to(position("2.4")).unwrap();
+        prefix.push(position("4.5"));
+        prefix.push(position("4.6"));
+
+        assert_eq!(prefix, Lineage::parse("1.2 2.4 4.6"));
+        assert_eq!(whole, Lineage::parse("1.2 2.5 3.7"));
+    }
+
+    #[test]
+    fn the_encoding_is_that_of_a_list() {
+        let ends = ["1.2", "2.5", "3.7"].map(position).to_vec();
+        let encoded = crate::codec::encode(&ends);
+        let lineage: Lineage = crate::codec::decode(&encoded).unwrap();
+
+        assert_eq!(lineage, Lineage::parse("1.2 2.5 3.7"));
+        assert_eq!(crate::codec::encode(&lineage), encoded);
+    }
+
+    #[test]
+    fn only_a_common_term_with_an_id_gives_the_earlier_terms() {
+        let with_ids = |text| {
+            let ends = Lineage::parse(text).ends().collect::<Vec<_>>();
+            let ends = ends.into_iter().map(|end| Position {
+                term: end.term << 32 | 7,
+                ..end
+            });
+            Lineage::from(Vec::from_iter(ends))
+        };
+        for (own, other, expected) in [
+            ("3.7 5.9", "1.2 2.5 3.6", "1.2 2.5 3.7 5.9"),
+            ("3.7 5.9", "1.2 2.5 4.6", "3.7 5.9"),
+            ("2.5 3.7", "3.7", "2.5 3.7"),
+            ("", "1.2", ""),
+        ] {
+            let mut lineage = with_ids(own);
+            lineage.extend_back(&with_ids(other));
+            assert_eq!(lineage, with_ids(expected), "{own}, {other}");
+        }
+
+        let mut without_ids = Lineage::parse("3.7");
+        without_ids.extend_back(&Lineage::parse("1.2 3.6"));
+        assert_eq!(without_ids, Lineage::parse("3.7"));
     }
 }

@@ -17,8 +17,9 @@ use crate::types::{Entry, LogId, Position, Types, Vote};
 
 /// The most bytes of entries in one AppendEntries request. A larger entry, of up to 9 MiB, is sent alone. Both stay below
 /// [`seams::MESSAGE_BYTES_MAX`].
-const REPLICATION_BYTES_MAX: usize = 6 << 20;
-/// The most entries in one read for apply.
+const REPLICATION_BYTES_MAX: usize = 1 << 20;
+/// The most bytes and entries in one read for apply.
+const APPLY_BYTES_MAX: usize = 6 << 20;
 const APPLY_ENTRIES_MAX: u64 = 1_000;
 
 impl RaftLogReader<Types> for LogStore {
@@ -53,7 +54,7 @@ impl RaftLogReader<Types> for LogStore {
             let batch = store
                 .read(
                     from..to.min(from.saturating_add(APPLY_ENTRIES_MAX)),
-                    REPLICATION_BYTES_MAX,
+                    APPLY_BYTES_MAX,
                 )
                 .await;
             let (items, next): (Vec<io::Result<Entry>>, u64) = match batch {

@@ -10,8 +10,9 @@ use crate::ancestry::Lineage;
 use crate::codec;
 use crate::types::Position;
 
-/// The most purged terms that are remembered, unless [`LogStore::set_terms_kept`] says otherwise.
-pub(crate) const TERMS_KEPT: usize = 512;
+/// The most purged terms that are remembered, unless [`LogStore::set_terms_kept`] says otherwise. That is an election every
+/// twenty minutes for ten years. A summary for a new server has up to three lineages, and must fit into [`seams::MESSAGE_BYTES_MAX`].
+pub(crate) const TERMS_KEPT: usize = 300_000;
 
 /// The lineage up to the purge point.
 pub(super) fn load(disk: &dyn Disk, purged: Option<Position>) -> io::Result<Lineage> {
@@ -32,8 +33,12 @@ impl Log {
 
     /// `last` is in the log, or ends a snapshot, whose lineage has come with the evidence.
     pub(super) fn lineage_up_to(&self, last: Option<Position>) -> Lineage {
-        let ahead = self.acknowledged.evidence.ahead.as_ref();
-        let known = last.and_then(|last| self.lineage.up_to(last).or_else(|| ahead?.up_to(last)));
+        let of_snapshot = |last| {
+            let mut lineage = self.acknowledged.evidence.ahead.as_ref()?.up_to(last)?;
+            lineage.extend_back(&self.lineage);
+            Some(lineage)
+        };
+        let known = last.and_then(|last| self.lineage.up_to(last).or_else(|| of_snapshot(last)));
         known.unwrap_or_else(|| Lineage::ending_at(last))
     }
 
@@ -46,7 +51,7 @@ impl Log {
             self.lineage = self.lineage_up_to(Some(purged));
         }
         let count = self.terms_kept.unwrap_or(TERMS_KEPT);
-        self.lineage.forget_before(purged, count);
+        self.lineage = self.lineage.since(purged.term, count);
         let stored = self.lineage_up_to(Some(purged));
         // A term with an id exists only at a level that has this key.
         if stored.has_ids() {

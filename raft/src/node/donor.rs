@@ -15,8 +15,8 @@ use crate::transport::TransportShared;
 use crate::transport::messages::{CopyBegin, CopyOffer, CopyRead};
 use crate::types::NodeId;
 
-/// A transfer ends when its receiver has been silent for this long.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A transfer ends when its receiver has been silent for this long. That is more than a chunk takes on the slowest link.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 /// How long this server may take to apply the entry that the receiver asks for.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 

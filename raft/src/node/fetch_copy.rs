@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Node;
 use crate::codec;
-use crate::snapshot::{Chunk, Snapshot, digest};
+use crate::snapshot::{CHUNK_BYTES, Chunk, Snapshot, digest};
 use crate::state_machine::MachineError;
-use crate::transport::TransportShared;
 use crate::transport::messages::{
     COPY_BEGIN, COPY_END, COPY_READ, CopyBegin, CopyOffer, CopyRead, Message,
 };
+use crate::transport::{TransportShared, transfer_time};
 use crate::types::Position;
 
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
@@ -161,7 +161,8 @@ async fn read_chunk(
     let network = &transport.network;
     let opened = network.stream(donor, COPY_READ, request, CALL_DEADLINE);
     let mut stream = opened.await?;
-    let item = timeout(CALL_DEADLINE, stream.next()).await.ok().flatten();
+    let deadline = CALL_DEADLINE + transfer_time(CHUNK_BYTES);
+    let item = timeout(deadline, stream.next()).await.ok().flatten();
     let bytes = item.ok_or_else(|| unreachable("it sent no chunk".to_owned()))??;
     codec::decode(&bytes).map_err(|error| unreachable(error.to_string()))
 }
@@ -170,12 +171,18 @@ async fn retried<T, F>(call: impl Fn() -> F) -> Result<T, NetworkError>
 where
     F: Future<Output = Result<T, NetworkError>>,
 {
-    let started = Instant::now();
+    // The retries count from the first failure, because one call for a chunk may take longer than all of them.
+    let mut give_up_at = None;
     loop {
-        match call().await {
-            Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
-                if started.elapsed() < RETRY_TIMEOUT => {}
-            result => return result,
+        let result = call().await;
+        let Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. }) = &result else {
+            return result;
+        };
+
+        let now = Instant::now();
+        let deadline = *give_up_at.get_or_insert(now + RETRY_TIMEOUT);
+        if now >= deadline {
+            return result;
         }
         sleep(RETRY_DELAY).await;
     }

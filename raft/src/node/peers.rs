@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
-use seams::Peer;
+use seams::{NetworkError, Peer};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -45,6 +45,8 @@ pub struct PeerView {
     pub unreached: Option<BTreeSet<NodeId>>,
     /// Its last [`crate::Reporter::report`], under the same conditions.
     pub report: Option<Bytes>,
+    /// When it last acknowledged a full chunk of this server's snapshot.
+    pub last_chunk: Option<Instant>,
 }
 
 /// A server of another history, in which this server has acknowledged entries that it now lacks. It need not be a member here.
@@ -188,6 +190,7 @@ impl Rounds {
                 is_rolled_back: has_acknowledged == Some(false),
                 unreached: current.map(|it| it.unreached.clone()),
                 report: current.map(|it| it.report.clone()),
+                last_chunk: record.last_chunk,
                 member,
             }
         };
@@ -213,6 +216,11 @@ impl Node {
     /// The other members.
     pub fn peers(&self) -> Vec<PeerView> {
         self.inner.rounds.views()
+    }
+
+    /// Runs an exchange now, for a decision that cannot wait for the next round. Its result is in [`Self::peers`].
+    pub fn exchange<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<(), NetworkError>> {
+        Box::pin(self.inner.transport.exchange(peer))
     }
 
     /// Those that have called in the last few seconds. Only a server that is its own majority has any: it leads before a peer can warn it.

@@ -26,7 +26,7 @@ use crate::codec;
 use crate::types::{Position, SnapshotMeta};
 use incoming::IncomingSnapshot;
 
-pub(crate) use chunk::{Chunk, digest};
+pub(crate) use chunk::{CHUNK_BYTES, Chunk, digest};
 pub use handle::Snapshot;
 pub(crate) use meta::WireSnapshotMeta;
 

@@ -22,6 +22,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
+use super::bandwidth::transfer_time;
 use super::commit_notice::without_notices;
 use super::messages::{
     APPEND, AppendOutcome, AppendReply, PRE_VOTE, RequestVote, TRANSFER, Transfer, TransferReply,
@@ -33,7 +34,7 @@ use crate::min_free_space::ENTRIES_RETRY_INTERVAL;
 use crate::snapshot::Snapshot;
 use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
 
-/// The deadline for entries and votes, which the peer syncs before it responds.
+/// The deadline for entries and votes, which the peer syncs before it responds. Entries also get the time for their bytes.
 const SYNCED_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Creates openraft's peer clients.
@@ -147,12 +148,12 @@ impl RaftNetworkV2<Types> for PeerClient {
         if self.disk_full {
             rpc.entries.truncate(1);
         }
+        let message = self.transport.encode_append(&rpc);
         let deadline = if rpc.entries.is_empty() {
             self.empty_deadline
         } else {
-            SYNCED_DEADLINE
+            SYNCED_DEADLINE + transfer_time(message.len())
         };
-        let message = self.transport.encode_append(&rpc);
         let appended: AppendReply = self.call_encoded(APPEND, message, deadline).await?;
         self.transport
             .time

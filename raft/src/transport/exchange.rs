@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use seams::{NetworkError, Peer, RefusalCode};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::TransportShared;
+use super::bandwidth::transfer_time;
 use super::messages::{EXCHANGE, WITNESS};
 use super::peer_table::Summary;
 use crate::ancestry::{Ancestry, Evidence, Lineage, compare};
@@ -19,16 +21,26 @@ use crate::state_machine::Reporter;
 use crate::term::has_id;
 use crate::types::{NodeId, Position};
 
-/// Long enough for a new connection at the longest supported round trip.
+/// Long enough for a new connection at the longest supported round trip, and for a summary of the usual size.
 const DEADLINE: Duration = Duration::from_secs(2);
 /// The reporter reads the disk. If that hangs, Raft's own part of the exchange must go on.
 const REPORTER_DEADLINE: Duration = Duration::from_millis(250);
+/// A summary has the terms from the peer's last committed one on, and so many before it. Those show where two histories have forked, and
+/// cover a peer that a restart or a rollback has set back since its last summary.
+const EARLIER_TERMS: usize = 512;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Reply {
     summary: Summary,
     /// The result of [`Reporter::has_other_entries`] for the request.
     has_other_entries: Option<bool>,
+}
+
+/// Whether a request had the terms that the reply has shown the peer to need.
+#[derive(PartialEq, Eq)]
+enum Sent {
+    Enough,
+    TooFewTerms,
 }
 
 /// The request and the reply of [`WITNESS`], which is the exchange of release 0.4.
@@ -52,27 +64,68 @@ impl From<Witness> for Summary {
     }
 }
 
+impl Summary {
+    /// The size of its lineages beyond the usual.
+    fn bytes_of_missed_terms(&self) -> usize {
+        let lineages = [
+            Some(&self.committed),
+            self.log.as_ref(),
+            self.evidence.ahead.as_ref(),
+        ];
+        let terms = lineages
+            .into_iter()
+            .flatten()
+            .map(|it| it.terms().saturating_sub(EARLIER_TERMS));
+        terms.sum::<usize>() * size_of::<Position>()
+    }
+}
+
+/// The part of `lineage` to send to a peer, whose last summary is `theirs`. A peer that has committed nothing gets all of it.
+fn terms_for(lineage: &Lineage, theirs: Option<&Summary>) -> Lineage {
+    let committed = theirs.map(|it| it.committed.last().unwrap_or_default());
+    lineage.since(committed.map_or(u64::MAX, |it| it.term), EARLIER_TERMS)
+}
+
 impl TransportShared {
     /// Only the refusal of an initial member's lost disk stops this node.
     pub(crate) async fn exchange(&self, peer: &Peer) -> Result<(), NetworkError> {
+        if self.exchange_once(peer).await? == Sent::TooFewTerms {
+            self.exchange_once(peer).await?;
+        }
+        Ok(())
+    }
+
+    async fn exchange_once(&self, peer: &Peer) -> Result<Sent, NetworkError> {
         let known = self.peers.get(peer.id).summary;
         let request = self.summary(known).await;
+        let sent = request.committed.clone();
+        let deadline = DEADLINE + transfer_time(request.bytes_of_missed_terms());
+
         match self
-            .probe::<_, Reply>(peer, EXCHANGE, request, DEADLINE)
+            .probe::<_, Reply>(peer, EXCHANGE, request, deadline)
             .await
         {
             Ok(reply) => {
                 let summary = Arc::new(reply.summary);
+                let needed = terms_for(&self.log.committed_lineage(), Some(&summary));
                 let differs = self.has_other_entries(&summary).await;
+                let is_too_old = summary
+                    .committed
+                    .last()
+                    .is_none_or(|last| sent.contains(last).is_none());
                 self.learn(peer.id, summary, reply.has_other_entries.max(differs))
                     .await;
-                Ok(())
+                Ok(if is_too_old && needed.starts_before(&sent) {
+                    Sent::TooFewTerms
+                } else {
+                    Sent::Enough
+                })
             }
             // An earlier release forbids an unknown method to a server that it does not know as a member.
             Err(NetworkError::Refused {
                 code: RefusalCode::UnknownMethod | RefusalCode::Forbidden,
                 ..
-            }) => self.ask_witness(peer).await,
+            }) => self.ask_witness(peer).await.map(|()| Sent::Enough),
             Err(error) => Err(error),
         }
     }
@@ -98,7 +151,12 @@ impl TransportShared {
             return None;
         }
         Some(Reply {
-            summary: self.summary(None).await,
+            summary: self
+                .summary(Some(Arc::new(Summary {
+                    report: Bytes::new(),
+                    ..theirs.clone()
+                })))
+                .await,
             has_other_entries: None,
         })
     }
@@ -161,14 +219,18 @@ impl TransportShared {
     }
 
     async fn summary(&self, theirs: Option<Arc<Summary>>) -> Summary {
+        let their_report = theirs.as_ref().map(|it| it.report.clone());
         let report = self
-            .ask_reporter(move |reporter| reporter.report(theirs.as_ref().map(|it| &it.report[..])))
+            .ask_reporter(move |reporter| reporter.report(their_report.as_deref()))
             .await;
-        let evidence = self.log.evidence();
+
+        let part = |lineage: &Lineage| terms_for(lineage, theirs.as_deref());
+        let mut evidence = self.log.evidence();
+        evidence.ahead = evidence.ahead.as_ref().map(part);
         Summary {
             term: self.term(),
-            committed: self.log.committed_lineage(),
-            log: Some(self.log.with_lineage(Lineage::clone)),
+            committed: part(&self.log.committed_lineage()),
+            log: Some(part(&self.log.with_lineage(Lineage::clone))),
             evidence,
             unreached: self.peers.unreached(),
             report: report.unwrap_or_default(),

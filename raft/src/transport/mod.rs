@@ -4,6 +4,7 @@
 //! its response the follower's wall clock.
 
 mod admission;
+mod bandwidth;
 mod client;
 mod commit_notice;
 mod exchange;
@@ -13,6 +14,7 @@ mod redirect;
 mod send_snapshot;
 mod shared;
 
+pub use bandwidth::transfer_time;
 pub(crate) use client::ClientFactory;
 pub(crate) use peer_table::{PeerTable, Summary};
 pub(crate) use redirect::Redirecting;

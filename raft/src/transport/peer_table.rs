@@ -44,6 +44,8 @@ pub(crate) struct PeerRecord {
     pub(crate) is_reached: Option<bool>,
     /// The name in its certificate, if it has called with the proof that this server has left its history by a rollback.
     pub(crate) witness_name: Option<String>,
+    /// When it last acknowledged a full chunk of this server's snapshot.
+    pub(crate) last_chunk: Option<Instant>,
     failed_rounds: u32,
 }
 

@@ -7,13 +7,15 @@ use openraft::type_config::alias::SnapshotOf;
 use seams::{FileInfo, NetworkError, RefusalCode};
 use tokio::time::{Instant, sleep};
 
+use super::bandwidth::transfer_time;
 use super::client::PeerClient;
 use super::messages::{SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd};
 use crate::codec::{self, WireVote};
 use crate::min_free_space::SNAPSHOT_RETRY_INTERVAL;
-use crate::snapshot::{Chunk, Snapshot, digest};
+use crate::snapshot::{CHUNK_BYTES, Chunk, Snapshot, digest};
 use crate::types::{Types, Vote};
 
+/// Besides the time for the message's bytes.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
 /// How long, and how often, an undelivered chunk is retried. Giving up restarts the whole transfer.
 const CHUNK_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,9 +54,10 @@ impl PeerClient {
                 .collect(),
         };
         let begin = codec::encode(&self.transport.envelope(begin));
-        let started =
-            self.transport
-                .call_as_leader(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
+        let deadline = CHUNK_DEADLINE + transfer_time(begin.len());
+        let started = self
+            .transport
+            .call_as_leader(&self.to, SNAPSHOT_BEGIN, begin, deadline);
         let peer_vote: WireVote = match started.await {
             Ok(peer_vote) => peer_vote,
             Err(error) => {
@@ -123,12 +126,21 @@ impl PeerClient {
     /// Sends a chunk, with retries. If only the response was lost, the receiver accepts the duplicate.
     async fn send_chunk(&self, chunk: Chunk) -> Result<(), Unreachable<Types>> {
         let Self { transport, to, .. } = self;
+        // Small files cross even a link on which the transfer restarts forever, so they show no progress.
+        let is_full = chunk.content.len() == CHUNK_BYTES;
         let message = codec::encode(&transport.envelope(chunk));
+        let deadline = CHUNK_DEADLINE + transfer_time(message.len());
         let started = Instant::now();
         loop {
-            let sent = transport.call_encoded(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
+            let sent = transport.call_encoded(to, SNAPSHOT_CHUNK, message.clone(), deadline);
             match sent.await {
-                Ok(()) => return Ok(()),
+                Ok(()) if !is_full => return Ok(()),
+                Ok(()) => {
+                    transport
+                        .peers
+                        .update(to.id, |it| it.last_chunk = Some(Instant::now()));
+                    return Ok(());
+                }
                 Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
                     if started.elapsed() < CHUNK_RETRY_TIMEOUT => {}
                 Err(error) => {

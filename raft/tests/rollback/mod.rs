@@ -1,5 +1,6 @@
 //! A member whose disk went back in time.
 
+use raft::NodeConfig;
 use std::process::Command;
 use std::time::Duration;
 
@@ -62,26 +63,29 @@ async fn the_mark_survives_a_restart_and_only_a_candidate_with_the_entries_wins(
     );
 }
 
+fn purge_at_once(config: &mut NodeConfig) {
+    config.snapshot_log_bytes = 1;
+    config.keep_entries = 0;
+    config.keep_lagging_bytes = 0;
+}
+
 /// Server 3 is down while the others have `elections` leaders and purge their logs. Returns whether it catches up afterwards.
-async fn catches_up_after(elections: usize) -> bool {
-    let mut cluster = Cluster::start(3, |config| {
-        config.keep_terms = 3;
-        config.snapshot_log_bytes = 1;
-        config.keep_entries = 0;
-        config.keep_lagging_bytes = 0;
-    })
-    .await;
+async fn catches_up_after(elections: usize, configure: fn(&mut NodeConfig)) -> bool {
+    let mut cluster = Cluster::start(3, configure).await;
     cluster.applied(cluster.append("early").await.index).await;
     sleep(Duration::from_secs(1)).await;
     cluster.kill(3);
-    for _ in 0..elections {
+    for election in 0..elections {
         let leader = cluster.node(cluster.leader().await);
         leader
             .transfer_leadership(Some(3 - leader.id()))
             .await
             .unwrap();
         cluster.applied(cluster.append("late").await.index).await;
-        sleep(Duration::from_secs(3)).await;
+        // A purge needs this time.
+        if election + 6 >= elections {
+            sleep(Duration::from_secs(3)).await;
+        }
     }
     // The lineage of the purged entries must come from the disk.
     for id in [1, 2] {
@@ -98,12 +102,25 @@ async fn catches_up_after(elections: usize) -> bool {
         peers.iter().all(|it| it.lacks_proof != has_caught_up),
         "{peers:?}"
     );
-    cluster.append("the others go on").await;
+
+    if has_caught_up {
+        cluster.kill(2);
+    }
+    cluster.append("a majority goes on").await;
     has_caught_up
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_server_that_has_missed_too_many_terms_is_held_back() {
-    assert!(catches_up_after(1).await);
-    assert!(!catches_up_after(6).await);
+async fn a_server_that_has_missed_hundreds_of_leaders_catches_up() {
+    assert!(catches_up_after(530, purge_at_once).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_server_whose_term_is_forgotten_is_held_back() {
+    let forget = |config: &mut NodeConfig| {
+        purge_at_once(config);
+        config.keep_terms = 3;
+    };
+    assert!(catches_up_after(1, forget).await);
+    assert!(!catches_up_after(6, forget).await);
 }

@@ -30,12 +30,11 @@ const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The deduplication window: senders, and sequence numbers per sender. Both are far above the number in flight.
 const SENDERS_MAX: usize = 64;
 const DEDUP_WINDOW: u64 = 1_024;
-/// The timeout of one message, which the leader answers as soon as it is queued. After it, the proposals are resent under the same ids.
+/// The timeout of one message, besides the time for its bytes. The leader answers as soon as it is queued. After the timeout, the proposals
+/// are resent under the same ids.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of the single-proposal RPC, which is answered only after the commit.
 const SINGLE_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout grows by `FORWARD_TIMEOUT` for each multiple of this size.
-const BYTES_PER_TIMEOUT: usize = 1 << 20;
 
 /// Cheap to clone; its lanes end with the last clone.
 #[derive(Clone)]
@@ -268,7 +267,7 @@ async fn send_batch(
 ) -> Vec<Result<Sent, SendFailure>> {
     let count = proposals.len();
     let len: usize = proposals.iter().map(Bytes::len).sum();
-    let timeout = FORWARD_TIMEOUT * (1 + len / BYTES_PER_TIMEOUT) as u32;
+    let timeout = FORWARD_TIMEOUT + raft::transfer_time(len);
     let message = encode_large(&(id, &proposals), len).into();
     let mut answer = node.call(to, METHOD_PROPOSE_ONCE, message, timeout).await;
     if is_unknown_method(&answer) {

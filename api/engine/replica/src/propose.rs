@@ -247,10 +247,13 @@ impl Replica {
             let submitted = self.queue().submit(proposal, encoded.clone()).await;
             return submitted.map_err(SendFailure::from);
         }
+
+        // The proposal crosses the link twice. An earlier resend would put a second copy into the log, and onto the same slow link.
+        let resend_after = RESEND_AFTER + 2 * raft::transfer_time(encoded.len());
         tokio::select! {
             biased;
             sent = self.forward().send(term, &leader, encoded.clone()) => sent,
-            _ = timeout(RESEND_AFTER, self.node().term_ended(term)) => Err(SendFailure::Lost),
+            _ = timeout(resend_after, self.node().term_ended(term)) => Err(SendFailure::Lost),
         }
     }
 
