@@ -65,6 +65,23 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 4m, exp_samples: []}
   - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="ReckonCannotLoseServer"}', value: 1}]}
+- name: a follower's disk is full
+  interval: 1m
+  input_series:
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="a"}', values: 0x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="b"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="c"}', values: 1x40}
+  - {series: 'reckon_raft_voter_not_counted{job="reckon",instance="a",voter="c",reason="LowOnSpace"}', values: 1x40}
+  alert_rule_test:
+  - eval_time: 5m
+    alertname: ReckonCannotLoseServer
+    exp_alerts:
+    - exp_labels: {job: reckon, voter: a, severity: warning}
+      exp_annotations:
+        summary: Writes would stop without server a.
+        description: >-
+          Do not restart it. Server c does not count (LowOnSpace).
+          `reckon status` has the details, and names any broken link or server that is down.
 - name: two voters are not expected to survive a loss
   interval: 1m
   input_series:

@@ -30,7 +30,12 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Writes would stop without server {{ $labels.voter }}.
-      description: Do not restart it. `reckon status` names the broken link or the server that is down.
+      description: >-
+        Do not restart it.
+        {{ range printf "max by (voter, reason) (reckon_raft_voter_not_counted{job=%q})" $labels.job | query -}}
+        Server {{ .Labels.voter }} does not count ({{ .Labels.reason }}).
+        {{ end -}}
+        `reckon status` has the details, and names any broken link or server that is down.
   # Discovery drops a server that is down, fenced or far behind, so `up == 0` would miss it. The leader knows the number of members.
   - alert: ReckonServerNotScraped
     expr: sum by (job) (up{job="reckon"}) < count by (job) (count by (job, peer) (reckon_raft_peer_answers)) + 1

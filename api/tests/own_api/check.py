@@ -29,7 +29,7 @@ NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
     "0.4": {"certificates", "resilience", "state", "repair", "run", "nearby", "otherFaults", "watched", "unknown", "stopped", "notBack", "rollout"},
-    "0.5": {"changesSince", "detailed", "unjudged", "waits", "coverage", "credential", "binding", "refusal"},
+    "0.5": {"changesSince", "detailed", "unjudged", "waits", "coverage", "credential", "binding", "refusal", "notCounted"},
 }
 # Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 5.
 NEW_VALUES: dict[str, Any] = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "15 objects changed"}

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use replica::clock::{self, METHOD_WALL_CLOCKS};
 use replica::disk_check::{self, METHOD_DISK_USAGE};
 use replica::hash_check::{self, METHOD_DIGEST};
+use replica::health::{self, METHOD_HEALTH};
 use replica::log_version::{self, METHOD_LOG_VERSION};
-use replica::rebuild::health::{self, METHOD_HEALTH};
 use replica::retention::peers::{self as retention, METHOD_RETENTION};
 use replica::{
     METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS,

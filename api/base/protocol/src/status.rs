@@ -86,7 +86,7 @@ pub struct Status {
     pub build: Build,
 }
 
-/// One server's view of the links between the members, by their names. A failure shows after about 5 s.
+/// One server's view of the members and their links, by their names. A broken link shows after about 5 s, and a lag after 15 s.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Resilience {
@@ -94,7 +94,7 @@ pub struct Resilience {
     pub can_lose: Vec<String>,
     /// The voters without which no majority takes writes.
     pub cannot_lose: Vec<String>,
-    /// The other voters: the answer depends on links that no server has reported.
+    /// The other voters: the answer depends on something that no server has reported, or on who wins an election.
     pub unknown: Vec<String>,
     /// The members that are known to run.
     pub up: Vec<String>,
@@ -102,6 +102,21 @@ pub struct Resilience {
     pub down: Vec<String>,
     /// The broken links, except those to members that are down.
     pub broken_links: Vec<BrokenLink>,
+    /// The voters that are not down, and yet do not count towards a majority. Absent before 0.6, whose verdict ignores them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_counted: Option<Vec<NotCounted>>,
+}
+
+/// A voter that would not store a new entry.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NotCounted {
+    /// The voter's name.
+    pub name: String,
+    /// `LowOnSpace`, `Silent` or `Behind`.
+    pub reason: String,
+    /// The reason as a clause.
+    pub message: String,
 }
 
 /// One server's calls do not reach another.

@@ -1,5 +1,6 @@
 //! The loop that measures disk space, and on the leader decides which writes are accepted ([`refusal`]).
 //!
+//! The voters' free space comes with the exchange between peers, which the leader runs more often while a disk is nearly full.
 //! At the floor, the leader tells the followers to append even below their own, because only pruning and membership are then appended. A
 //! leader below its floor transfers leadership. Every server takes a snapshot when the previous one keeps much compacted data alive.
 
@@ -7,19 +8,24 @@ mod refusal;
 
 use crate::Replica;
 use crate::disk_space::DiskUsage;
+use crate::peers::needs_poll;
+use crate::report::State;
 use bytes::Bytes;
 use eventstore::{decode, encode};
-use raft::{NodeId, TransferError};
+use raft::{NodeId, PeerView, TransferError};
 use refusal::{is_at_floor, refusal};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-/// The peer RPC that returns a server's disk usage.
+/// The peer RPC that returns a server's disk usage, for releases before 0.6.
 pub const METHOD_DISK_USAGE: &str = "room";
 
 /// At 500 MiB/s, writes use about 1 GiB of the reserve between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// A check follows each round of the exchange, which has that interval too. It waits for a slow round only this much longer.
+const ROUND_MARGIN: Duration = Duration::from_millis(500);
 /// The interval while a server is within this many bytes of its reserve, or below it.
 const CHECK_EVERY_WHEN_LOW: Duration = Duration::from_millis(250);
 const LOW_MARGIN_BYTES: u64 = 256 << 20;
@@ -33,18 +39,19 @@ const RECLAIM_EVERY: Duration = Duration::from_secs(30);
 const URGENT_RECLAIM_BYTES_MIN: u64 = 1 << 20;
 const URGENT_RECLAIM_DIVISOR: u64 = 8;
 
-/// Measures the local disk and, on the leader, polls the other voters. Never returns.
+/// Measures the local disk and, on the leader, judges those of the other voters. Never returns.
 pub async fn run(replica: Replica) {
     let disk_monitor = replica.disk_monitor().clone();
     let mut voters = Voters::default();
     let mut transferred = RateLimit::new(TRANSFER_EVERY);
     let mut inspected = RateLimit::new(CHECK_EVERY);
     let mut reclaimed = RateLimit::new(RECLAIM_EVERY);
+    let mut rounds = replica.node().watch_rounds();
     loop {
         let own = disk_monitor.measure();
         let mut others = Vec::new();
         if replica.node().status().leads() {
-            others = voters.poll(&replica, own.as_ref()).await;
+            others = voters.check(&replica, own.as_ref()).await;
             disk_monitor.set_refusal(refusal(own.as_ref(), &others));
             let by_free_space = by_free_space(&others);
             if let Some(own) = own.as_ref().filter(|own| own.is_below_floor())
@@ -56,20 +63,43 @@ pub async fn run(replica: Replica) {
         } else {
             voters = Voters::default();
             disk_monitor.set_refusal(None);
+            replica
+                .reports()
+                .needs_full_voters
+                .store(false, Ordering::Relaxed);
+            follow_leaders_need(&replica);
         }
         if let Some(own) = &own
             && inspected.is_due()
         {
             reclaim_space(&replica, own, &mut reclaimed).await;
         }
-        let is_low = |disk: &DiskUsage| disk.free.saturating_sub(disk.reserve) < LOW_MARGIN_BYTES;
-        let any_is_low = others.iter().flatten().chain(&own).any(is_low);
-        sleep(if any_is_low {
-            CHECK_EVERY_WHEN_LOW
+
+        if others.iter().flatten().chain(&own).any(is_low) {
+            sleep(CHECK_EVERY_WHEN_LOW).await;
         } else {
-            CHECK_EVERY
-        })
-        .await;
+            // The node holds the sender, so this ends by a round or by the timeout.
+            let _ = timeout(CHECK_EVERY + ROUND_MARGIN, rounds.changed()).await;
+        }
+    }
+}
+
+fn is_low(disk: &DiskUsage) -> bool {
+    disk.free.saturating_sub(disk.reserve) < LOW_MARGIN_BYTES
+}
+
+/// Passes on to Raft whether the leader needs this server however full its disk is. A leader before 0.6 says that in its poll.
+fn follow_leaders_need(replica: &Replica) {
+    let node = replica.node();
+    let Some((_, leader)) = node.term_and_leader() else {
+        return;
+    };
+    let peer = node
+        .peers()
+        .into_iter()
+        .find(|it| it.member.peer.id == leader.id);
+    if let Some(state) = peer.as_ref().and_then(State::of) {
+        node.set_needed_for_quorum(state.needs_full_voters);
     }
 }
 
@@ -168,33 +198,41 @@ struct Voters {
 }
 
 impl Voters {
-    /// Polls each other voter's usage; `None` where it is unknown. The request carries `needed`. When that becomes true, the poll
-    /// is repeated at once, because nothing can commit until the followers know.
-    async fn poll(&mut self, replica: &Replica, own: Option<&DiskUsage>) -> Vec<Option<DiskUsage>> {
+    /// Each other voter's usage; `None` where it is unknown. When `needed` becomes true, the check is repeated at once, because
+    /// nothing can commit until the followers know.
+    async fn check(
+        &mut self,
+        replica: &Replica,
+        own: Option<&DiskUsage>,
+    ) -> Vec<Option<DiskUsage>> {
         loop {
-            let others = self.poll_once(replica).await;
-            let is_needed = is_at_floor(own, &others);
-            if std::mem::replace(&mut self.needed, is_needed) || !is_needed {
+            let is_urgent = self.reported.values().chain(own).any(is_low);
+            let others = self.check_once(replica, is_urgent).await;
+
+            let was_needed = self.needed;
+            self.needed = is_at_floor(own, &others);
+            replica
+                .reports()
+                .needs_full_voters
+                .store(self.needed, Ordering::Relaxed);
+            if was_needed || !self.needed {
                 return others;
             }
         }
     }
 
-    async fn poll_once(&mut self, replica: &Replica) -> Vec<Option<DiskUsage>> {
-        let status = replica.node().status();
-        let others = status
-            .members
-            .iter()
-            .filter(|member| member.voter && member.peer.id != status.id);
-        let request = others.map(|member| async {
-            let body = encode(&self.needed).into();
-            let node = replica.node();
-            let request = node.call(&member.peer, METHOD_DISK_USAGE, body, RPC_TIMEOUT);
-            let reply = request.await.ok();
-            let reply = reply.map(|bytes| decode::<Option<DiskUsage>>(&bytes).ok().flatten());
-            (member.peer.id, reply)
-        });
-        let answers = futures::future::join_all(request).await;
+    async fn check_once(&mut self, replica: &Replica, is_urgent: bool) -> Vec<Option<DiskUsage>> {
+        let voters = replica
+            .node()
+            .peers()
+            .into_iter()
+            .filter(|it| it.member.voter);
+        let ask = |voter: PeerView| async {
+            let id = voter.member.peer.id;
+            (id, self.ask(replica, voter, is_urgent).await)
+        };
+        let answers = futures::future::join_all(voters.map(ask)).await;
+
         let replication_status = replica.node().replication_status().unwrap_or_default();
         let follows = |id| {
             replication_status
@@ -204,7 +242,33 @@ impl Voters {
         self.record(answers, follows)
     }
 
-    /// Records the replies and returns each voter's effective usage. A voter that missed this poll but still replicates keeps its
+    /// Reads the voter's report, after an exchange of its own if the last round's may be too old.
+    async fn ask(
+        &self,
+        replica: &Replica,
+        mut voter: PeerView,
+        is_urgent: bool,
+    ) -> Option<Option<DiskUsage>> {
+        if is_urgent {
+            voter = replica
+                .exchange_now(&voter.member.peer, RPC_TIMEOUT)
+                .await?;
+        }
+        if let Some(state) = State::of(&voter) {
+            return Some(state.disk);
+        }
+        if !needs_poll(&voter) {
+            return None;
+        }
+
+        let body = encode(&self.needed).into();
+        let poll = replica
+            .node()
+            .call(&voter.member.peer, METHOD_DISK_USAGE, body, RPC_TIMEOUT);
+        Some(decode(&poll.await.ok()?).ok().flatten())
+    }
+
+    /// Records the replies and returns each voter's effective usage. A voter that missed this check but still replicates keeps its
     /// last value, because a brief stall is no reason to fill another server's disk.
     fn record(
         &mut self,

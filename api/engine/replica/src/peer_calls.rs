@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
+use seams::{ByteStream, Handler, Peer, PeerIdentity, Refusal, RefusalCode};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -50,12 +50,22 @@ pub async fn ask_peers(
     method: &'static str,
     body: Bytes,
 ) -> Vec<(String, Bytes)> {
-    let (status, mut calls) = (replica.node().status(), Vec::new());
-    for member in status.members.iter().filter(|it| it.peer.id != status.id) {
-        let call = replica
-            .node()
-            .call(&member.peer, method, body.clone(), TIMEOUT);
-        calls.push(async move { Some((member.peer.name.clone(), call.await.ok()?)) });
+    let peers = replica.node().peers().into_iter();
+    let peers = Vec::from_iter(peers.map(|it| it.member.peer));
+    ask_some(replica, &peers, method, body).await
+}
+
+/// The same for some of the members.
+pub async fn ask_some(
+    replica: &Replica,
+    peers: &[Peer],
+    method: &'static str,
+    body: Bytes,
+) -> Vec<(String, Bytes)> {
+    let mut calls = Vec::new();
+    for peer in peers {
+        let call = replica.node().call(peer, method, body.clone(), TIMEOUT);
+        calls.push(async move { Some((peer.name.clone(), call.await.ok()?)) });
     }
     join_all(calls).await.into_iter().flatten().collect()
 }

@@ -1,11 +1,14 @@
 //! The replica's part of the exchange between peers: what this server reports, and what it does after each round.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use raft::{Ancestry, PeerView};
+use seams::Peer;
+use tokio::time::timeout;
 
 use crate::report::Report;
-use crate::{Replica, divergence, handover, hash_check};
+use crate::{Replica, divergence, handover, hash_check, progress};
 
 /// Another member, as the exchange between peers shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +50,21 @@ impl Replica {
         let peers = self.node().peers();
         peers.into_iter().map(PeerHealth::of).collect()
     }
+
+    /// The member after an exchange that begins now. None if it does not answer in time.
+    pub(crate) async fn exchange_now(&self, peer: &Peer, limit: Duration) -> Option<PeerView> {
+        timeout(limit, self.node().exchange(peer))
+            .await
+            .ok()?
+            .ok()?;
+        let mut peers = self.node().peers().into_iter();
+        peers.find(|it| it.member.peer.id == peer.id)
+    }
+}
+
+/// For a peer whose report lacks a fact: whether it would answer a poll. A diverged one answers only the exchange.
+pub(crate) fn needs_poll(peer: &PeerView) -> bool {
+    peer.is_heard && peer.is_reached != Some(false) && !divergence::has_diverged(peer)
 }
 
 /// Never returns.
@@ -61,6 +79,7 @@ pub(crate) async fn run(replica: Replica) {
         }
         let peers = replica.node().peers();
         divergence.check(&replica, &peers).await;
+        progress::observe(&replica, &peers).await;
         hash_check::check(&replica, &peers).await;
         handover.check(&replica, &peers).await;
     }

@@ -8,6 +8,7 @@ use crate::forward::Forward;
 use crate::majority::{MajorityLost, NEXT_STEP, NO_MAJORITY};
 use crate::notices::Notices;
 use crate::pins::Pins;
+use crate::progress::Tracker;
 use crate::queue::{Queue, QueueLimits};
 use crate::rebuild_status::Rebuild;
 use crate::report::Reports;
@@ -22,8 +23,8 @@ use futures::future::BoxFuture;
 use raft::Node;
 use seams::Seams;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -35,6 +36,15 @@ const REVISION_WAIT: Duration = Duration::from_secs(3);
 // `dyn` keeps the compiler from proving that each field is `Send`, for every future that holds this.
 #[derive(Clone)]
 pub struct Replica(pub(crate) Arc<dyn Deref<Target = Inner> + Send + Sync>);
+
+/// Does not keep a stopped server's state alive.
+pub(crate) struct WeakReplica(Weak<dyn Deref<Target = Inner> + Send + Sync>);
+
+impl WeakReplica {
+    pub(crate) fn upgrade(&self) -> Option<Replica> {
+        self.0.upgrade().map(Replica)
+    }
+}
 
 pub(crate) struct Inner {
     name: String,
@@ -59,6 +69,7 @@ pub(crate) struct Inner {
     reports: Arc<Reports>,
     retention: RetentionState,
     pub(crate) majority_lost: MajorityLost,
+    pub(crate) progress: Tracker,
     pub(crate) scrub: Scrub,
     pub(crate) rebuild: Rebuild,
     /// Unix time. `i64::MAX` without a certificate, as in the simulation.
@@ -121,7 +132,7 @@ impl Replica {
         );
         let forward = Forward::new(node.clone(), config.queue, seams.entropy.next_u64());
         let ids = IdGenerator::new(seams.entropy.clone());
-        Ok(Self(Arc::new(Box::new(Inner {
+        let replica = Self(Arc::new(Box::new(Inner {
             name: config.name,
             started: Instant::now(),
             store,
@@ -143,10 +154,15 @@ impl Replica {
             reports,
             retention: RetentionState::default(),
             majority_lost: MajorityLost::default(),
+            progress: Tracker::default(),
             scrub,
             rebuild,
             certificate_expiry_s: AtomicI64::new(i64::MAX),
-        }))))
+        })));
+
+        let weak = WeakReplica(Arc::downgrade(&replica.0));
+        replica.reports().replica.get_or_init(|| weak);
+        Ok(replica)
     }
 
     pub fn name(&self) -> &str {

@@ -1,18 +1,29 @@
-//! What a server tells its peers in each exchange besides Raft's own state: its digests and its health.
+//! What a server tells its peers in each exchange besides Raft's own state: its digests, its health, the followers' progress, and
+//! the sections that the layers above have published.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use eventstore::ProposalId;
 use eventstore_disk::Store;
-use raft::{PeerView, Reporter};
+use raft::{PeerView, ReplicationStatus, Reporter};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::controllers::{Fault, Health};
+use crate::disk_space::DiskUsage;
 use crate::fence::Fence;
 use crate::hash_check::{RevisionDigest, digest_at};
+use crate::health;
 use crate::positions::revision_before;
+use crate::replica::WeakReplica;
+
+/// A section is left out once its task has not published it for this long.
+const SECTION_LIFETIME: Duration = Duration::from_secs(10);
 
 /// A wire format, in JSON, so that a later release can add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -26,6 +37,31 @@ pub(crate) struct Report {
     pub(crate) is_fenced: bool,
     /// A majority has just confirmed a read of the sender. It checks that only while it knows of a diverged member.
     pub(crate) is_confirmed: bool,
+    /// None from a release before 0.6, which answers polls for these facts.
+    pub(crate) state: Option<State>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct State {
+    pub(crate) health: health::Health,
+    /// None if the disk cannot be measured.
+    pub(crate) disk: Option<DiskUsage>,
+    /// Only from the leader.
+    pub(crate) replication: Option<ReplicationStatus>,
+    /// The sender leads a cluster that is at the floor, so voters below theirs must append too.
+    pub(crate) needs_full_voters: bool,
+    pub(crate) sections: BTreeMap<String, Value>,
+}
+
+impl State {
+    /// None if the peer is silent, has diverged, or is of a release before 0.6.
+    pub(crate) fn of(peer: &PeerView) -> Option<Self> {
+        if peer.ancestry == Some(raft::Ancestry::Diverged) {
+            return None;
+        }
+        Report::of(peer)?.state
+    }
 }
 
 /// The sender's last event.
@@ -62,6 +98,15 @@ pub(crate) struct Reports {
     pub(crate) controllers: Arc<Health>,
     pub(crate) asked: AtomicU64,
     pub(crate) is_confirmed: AtomicBool,
+    pub(crate) needs_full_voters: AtomicBool,
+    /// Set once the replica has started. Weak, because the replica owns this.
+    pub(crate) replica: OnceLock<WeakReplica>,
+    sections: Mutex<BTreeMap<&'static str, Section>>,
+}
+
+struct Section {
+    value: Value,
+    published: Instant,
 }
 
 impl Reports {
@@ -72,6 +117,39 @@ impl Reports {
             fence,
             controllers: Arc::default(),
             is_confirmed: AtomicBool::default(),
+            needs_full_voters: AtomicBool::default(),
+            replica: OnceLock::new(),
+            sections: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn publish(&self, name: &'static str, value: Value) {
+        let published = Instant::now();
+        self.sections().insert(name, Section { value, published });
+    }
+
+    fn sections(&self) -> MutexGuard<'_, BTreeMap<&'static str, Section>> {
+        self.sections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn state(&self) -> Option<State> {
+        let replica = self.replica.get()?.upgrade()?;
+        let sections = {
+            let sections = self.sections();
+            let current = sections
+                .iter()
+                .filter(|(_, it)| it.published.elapsed() < SECTION_LIFETIME);
+            current
+                .map(|(name, it)| (name.to_string(), it.value.clone()))
+                .collect()
+        };
+
+        Some(State {
+            health: health::own(&replica),
+            disk: replica.disk_monitor().own(),
+            replication: replica.node().replication_status(),
+            needs_full_voters: self.needs_full_voters.load(Ordering::Relaxed),
+            sections,
         })
     }
 
@@ -115,6 +193,7 @@ impl Reporter for Reports {
             controllers: self.controllers.fault(),
             is_fenced: self.fence.why().is_some(),
             is_confirmed: self.is_confirmed.load(Ordering::Relaxed),
+            state: self.state(),
         };
         serde_json::to_vec(&report).unwrap_or_default().into()
     }

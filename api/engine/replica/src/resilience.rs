@@ -1,11 +1,14 @@
 //! Which voters the cluster can lose now, which links are broken and which members are down, from the exchange between peers.
 //!
-//! A server has its own links and those that its peers report. Where a report is missing, the answer is "unknown" and never a guess.
+//! A voter counts only if it is shown to store entries. A server has its own links and those that its peers report. Where
+//! a report is missing, the answer is "unknown" and never a guess.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Replica;
 use crate::peers::PeerHealth;
+pub use crate::progress::Obstacle;
+use crate::progress::Storing;
 
 /// One server's view of the cluster. Each list has members' names, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,7 +17,7 @@ pub struct Resilience {
     pub can_lose: Vec<String>,
     /// The voters without which no majority takes writes.
     pub cannot_lose: Vec<String>,
-    /// The other voters: the answer depends on links that no server has reported.
+    /// The other voters: the answer depends on something that no server has reported, or on who wins an election.
     pub unknown: Vec<String>,
     /// The members that are known to run.
     pub up: Vec<String>,
@@ -22,6 +25,14 @@ pub struct Resilience {
     pub down: Vec<String>,
     /// Without the links to members that are down.
     pub broken_links: Vec<BrokenLink>,
+    /// The voters that are not down, and yet do not count towards a majority.
+    pub not_counted: Vec<NotCounted>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotCounted {
+    pub name: String,
+    pub obstacle: Obstacle,
 }
 
 /// The calls of `from` do not reach `to`.
@@ -37,8 +48,15 @@ struct OwnHealth {
     name: String,
     voter: bool,
     may_lead: bool,
-    /// On the leader, the members that do not answer its heartbeats.
-    silent: BTreeSet<u64>,
+    leader: Option<u64>,
+    /// Of all members.
+    storing: BTreeMap<u64, Storing>,
+}
+
+impl OwnHealth {
+    fn storing(&self, id: u64) -> Storing {
+        self.storing.get(&id).copied().unwrap_or(Storing::Unknown)
+    }
 }
 
 /// Three-valued logic: `min` is "and", and `max` is "or".
@@ -63,8 +81,7 @@ struct Row<'a> {
     may_lead: bool,
     shares_history: bool,
     is_heard: bool,
-    /// The leader reaches it, but it answers no heartbeat, as with a stalled disk.
-    is_stalled: bool,
+    storing: Storing,
     reached: BTreeSet<u64>,
     unreached: BTreeSet<u64>,
 }
@@ -82,7 +99,7 @@ impl<'a> Row<'a> {
             may_lead: own.may_lead,
             shares_history: true,
             is_heard: true,
-            is_stalled: false,
+            storing: own.storing(own.id),
             reached: ids_where(true),
             unreached: ids_where(false),
         }
@@ -97,7 +114,7 @@ impl<'a> Row<'a> {
             may_lead: peer.may_lead,
             shares_history: peer.shares_history,
             is_heard: peer.is_heard,
-            is_stalled: peer.is_reached == Some(true) && own.silent.contains(&peer.id),
+            storing: own.storing(peer.id),
             reached: reached.unwrap_or_default(),
             unreached: peer.unreached.clone().unwrap_or_default(),
         }
@@ -113,6 +130,18 @@ impl<'a> Row<'a> {
         }
     }
 
+    fn stores(&self) -> Truth {
+        match self.storing {
+            Storing::Yes => Truth::Yes,
+            Storing::Unknown => Truth::Unknown,
+            Storing::No(_) => Truth::No,
+        }
+    }
+
+    fn is_low_on_space(&self) -> bool {
+        self.storing == Storing::No(Obstacle::LowOnSpace)
+    }
+
     /// Two members whose histories both differ from this server's may have the same one.
     fn shares_history_with(&self, other: &Self) -> Truth {
         match (self.shares_history, other.shares_history) {
@@ -125,10 +154,12 @@ impl<'a> Row<'a> {
     /// Whether this voter would count towards the majority of `leader`. The leader replicates to it, and it forwards writes to the leader.
     fn follows(&self, leader: &Self) -> Truth {
         if self.id == leader.id {
-            return Truth::Yes;
+            return self.stores();
         }
         let is_linked = self.reaches(leader).min(leader.reaches(self));
-        is_linked.min(self.shares_history_with(leader))
+        is_linked
+            .min(self.shares_history_with(leader))
+            .min(self.stores())
     }
 }
 
@@ -138,10 +169,23 @@ fn can_elect(voters: &[&Row], majority: usize) -> Truth {
         let mut votes = Vec::from_iter(voters.iter().map(|voter| voter.follows(leader)));
         votes.sort();
         let deciding_vote = votes.into_iter().nth_back(majority - 1);
-        deciding_vote.unwrap_or(Truth::No)
+        deciding_vote.unwrap_or(Truth::No).min(leader.stores())
     };
     let candidates = voters.iter().filter(|it| it.may_lead);
     candidates.map(leads).max().unwrap_or(Truth::No)
+}
+
+/// Whether the leader of `voters` would have the space for users' writes. One below its reserve refuses them, and hands over only at
+/// its floor. `leader` is the present one.
+fn has_leader_with_space(voters: &[&Row], leader: Option<u64>) -> Truth {
+    if let Some(staying) = voters.iter().find(|it| Some(it.id) == leader) {
+        return Truth::from(!staying.is_low_on_space());
+    }
+    if voters.iter().any(|it| it.may_lead && it.is_low_on_space()) {
+        Truth::Unknown
+    } else {
+        Truth::Yes
+    }
 }
 
 fn assess(own: &OwnHealth, peers: &[PeerHealth]) -> Resilience {
@@ -173,12 +217,20 @@ fn assess(own: &OwnHealth, peers: &[PeerHealth]) -> Resilience {
         resilience.broken_links.extend(links);
     }
 
+    for voter in present.iter().filter(|it| it.voter) {
+        if let Storing::No(obstacle) = voter.storing {
+            let name = voter.name.to_owned();
+            resilience.not_counted.push(NotCounted { name, obstacle });
+        }
+    }
+
     let voters = rows.iter().filter(|it| it.voter);
     let majority = voters.clone().count() / 2 + 1;
     for lost in voters {
         let mut remaining = present.clone();
-        remaining.retain(|it| it.voter && !it.is_stalled && it.id != lost.id);
-        let list = match can_elect(&remaining, majority) {
+        remaining.retain(|it| it.voter && it.id != lost.id);
+        let has_space = has_leader_with_space(&remaining, own.leader);
+        let list = match can_elect(&remaining, majority).min(has_space) {
             Truth::Yes => &mut resilience.can_lose,
             Truth::No => &mut resilience.cannot_lose,
             Truth::Unknown => &mut resilience.unknown,
@@ -189,18 +241,17 @@ fn assess(own: &OwnHealth, peers: &[PeerHealth]) -> Resilience {
 }
 
 impl Replica {
-    /// What the cluster can lose now, as far as this server can tell. A failure shows after about 5 s.
+    /// What the cluster can lose now, as far as this server can tell. A broken link shows after about 5 s, and a lag after 15 s.
     pub fn resilience(&self) -> Resilience {
         let raft = self.node().status();
         let mut members = raft.members.iter();
-        let replication = self.node().replication_status();
-        let followers = replication.iter().flat_map(|it| &it.members);
         let own = OwnHealth {
             id: raft.id,
             name: self.name().to_owned(),
             voter: members.any(|it| it.peer.id == raft.id && it.voter),
             may_lead: self.refusal().is_none(),
-            silent: followers.filter(|it| !it.answers).map(|it| it.id).collect(),
+            leader: raft.leader.as_ref().map(|it| it.id),
+            storing: self.storing(),
         };
         assess(&own, &self.peers())
     }
@@ -212,8 +263,8 @@ mod tests {
 
     /// The view of member 1. Each word describes the next member. Its digits are the members that it does not reach, and `-` is none.
     ///
-    /// `?` has sent no report, `x` is not heard, `n` has not been called yet, `l` is a learner, `f` is fenced, `d` has diverged, and `s`
-    /// answers no heartbeat.
+    /// `?` has sent no report, `x` is not heard, `n` has not been called yet, `l` is a learner, `f` is fenced, `d` has diverged, `s`
+    /// answers no heartbeat, `b` is behind, `r` is below its reserve, and `u` has not been shown to store entries. Member 1 leads.
     fn view(members: &str) -> Resilience {
         let words = Vec::from_iter((1_u64..).zip(members.split(' ')));
         let digits = |word: &str| {
@@ -221,13 +272,23 @@ mod tests {
             BTreeSet::from_iter(digits.map(u64::from))
         };
         let (_, own_word) = words[0];
-        let silent = words.iter().filter(|(_, word)| word.contains('s'));
+        let storing = |word: &str| match word.chars().find(|it| "sbru".contains(*it)) {
+            Some('s') => Storing::No(Obstacle::Silent),
+            Some('b') => Storing::No(Obstacle::Behind),
+            Some('r') => Storing::No(Obstacle::LowOnSpace),
+            Some(_) => Storing::Unknown,
+            None => Storing::Yes,
+        };
         let own = OwnHealth {
             id: 1,
             name: "1".to_owned(),
             voter: !own_word.contains('l'),
             may_lead: !own_word.contains('f'),
-            silent: silent.map(|(id, _)| *id).collect(),
+            leader: Some(1),
+            storing: words
+                .iter()
+                .map(|(id, word)| (*id, storing(word)))
+                .collect(),
         };
         let peer = |&(id, word): &(u64, &str)| PeerHealth {
             id,
@@ -240,6 +301,39 @@ mod tests {
             may_lead: !word.contains('f'),
         };
         assess(&own, &Vec::from_iter(words[1..].iter().map(peer)))
+    }
+
+    #[test]
+    fn only_a_voter_that_stores_entries_counts() {
+        // The case and its members; then: can lose | cannot lose | unknown | not counted.
+        #[rustfmt::skip]
+        let rows = [
+            ("a follower's disk is full", "- - r", "3|12||3 LowOnSpace"),
+            ("a follower is behind", "- - b", "3|12||3 Behind"),
+            ("both are", "- b b", "|123||2 Behind, 3 Behind"),
+            ("the leader's disk is full", "r - -", "1|23||1 LowOnSpace"),
+            ("a follower answers no heartbeat", "- s -", "2|13||2 Silent"),
+            ("a voter that is down needs no other reason", "3 3 xs", "3|12||"),
+            ("a learner is behind", "- - - lb", "123|||"),
+            ("a new leader", "- u u", "||123|"),
+            ("one of five is behind", "- - - - b", "12345|||5 Behind"),
+            ("one of five is full, and may be elected", "- - - - r", "2345||1|5 LowOnSpace"),
+            ("the leader of five is full", "r - - - -", "1|2345||1 LowOnSpace"),
+        ];
+        for (case, members, expected) in rows {
+            let found = view(members);
+            let reasons = found
+                .not_counted
+                .iter()
+                .map(|it| format!("{} {}", it.name, it.obstacle.code()));
+            let columns = [
+                found.can_lose.concat(),
+                found.cannot_lose.concat(),
+                found.unknown.concat(),
+                Vec::from_iter(reasons).join(", "),
+            ];
+            assert_eq!(columns.join("|"), expected, "{case}");
+        }
     }
 
     #[test]
@@ -261,7 +355,7 @@ mod tests {
             ("the same, seen from one end", "3 - x", "3|2|1|123||1>3"),
             ("a link is broken one way", "- 3 -", "23|1||123||2>3"),
             ("a member takes no calls", "3 3 s", "3|12||123||1>3 2>3"),
-            ("only another member reaches the third", "3 - s", "13|2||123||1>3"),
+            ("only another member reaches the third", "3 - s", "3|12||123||1>3"),
             ("a star of five", "- 345 245 235 234", "2345|1||12345||2>3 2>4 2>5 3>2 3>4 3>5 4>2 4>3 4>5 5>2 5>3 5>4"),
             ("a fenced member votes", "- - f", "123|||123||"),
             ("two fenced members cannot lead", "- f f", "23|1||123||"),

@@ -112,6 +112,7 @@ impl Replica {
         let worst = worst
             .chain(self.diverges())
             .chain(self.held_back_warning())
+            .chain(self.stuck_warnings())
             .chain(self.rollback_warning())
             .chain(controllers)
             .chain(self.notices().current());

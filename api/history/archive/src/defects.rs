@@ -1,6 +1,7 @@
 //! The parts of an archive that cannot be restored: unusable files, and gaps that were never archived.
 
 use super::{Chain, SegmentName, StoredFile};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Files that can't be used as they should: one that is damaged, or several in a row whose predecessor is missing.
@@ -40,7 +41,7 @@ impl fmt::Display for Defect {
 }
 
 /// Revisions between two chains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     pub first: u64,
     pub last: u64,

@@ -10,6 +10,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
+use url::Url;
+use uuid::Uuid;
 
 /// Past it whoever archives says that nothing answers.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,9 +56,9 @@ impl Opener {
         Self::of(move || {
             let opened = match was_there.load(Ordering::Relaxed) || !is_new() {
                 true => Archive::open(&url).map_err(|error| match error {
-                    ArchiveError::Url { why, .. } => ArchiveError::Refused(format!(
-                        "{url} no longer exists: {why}. Mount its file system, or create the directory again"
-                    )),
+                    ArchiveError::Url { why, .. } => {
+                        unmounted(&url, &format!("no longer exists: {why}"))
+                    }
                     other => other,
                 }),
                 false => Archive::begin(&url),
@@ -65,6 +67,29 @@ impl Opener {
                 was_there.store(true, Ordering::Relaxed);
             }
             opened
+        })
+    }
+
+    /// Also refuses a directory that lacks the folder of the cluster which `archived` names, because that is how an empty mount point looks.
+    pub fn expecting(self, archived: impl Fn() -> Option<Uuid> + Send + Sync + 'static) -> Self {
+        Self::of(move || {
+            let archive = (self.open)()?;
+            let url = Url::parse(archive.url())
+                .ok()
+                .filter(|it| it.scheme() == "file");
+            let directory = url.and_then(|it| it.to_file_path().ok());
+            let Some((directory, cluster)) = directory.zip(archived()) else {
+                return Ok(archive);
+            };
+
+            match directory.join(cluster.to_string()).try_exists() {
+                Ok(true) => Ok(archive),
+                Ok(false) => Err(unmounted(
+                    archive.url(),
+                    "no longer has this cluster's archive",
+                )),
+                Err(error) => Err(failed(&format!("{}: {error}", directory.display()))),
+            }
         })
     }
 
@@ -110,6 +135,13 @@ fn on_a_thread(
     // Nobody waits for its end but the one who is told.
     drop(begun);
     Ok(receiver)
+}
+
+fn unmounted(url: &str, finding: &str) -> ArchiveError {
+    ArchiveError::Refused(format!(
+        "{url} {finding}. Mount its file system. If the archive is lost, begin a new one on this server with 'reckon backup create --backup {url}', \
+         and archiving resumes"
+    ))
 }
 
 fn failed(why: &dyn std::fmt::Display) -> ArchiveError {
@@ -168,5 +200,27 @@ mod tests {
         }
         fs::create_dir(&there).unwrap();
         opener.archive().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_directory_without_the_clusters_archive_is_left_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", folder.path().display());
+        let cluster = Uuid::from_u128(7);
+        Opener::at(&url).expecting(|| None).archive().await.unwrap();
+
+        let opener = Opener::at(&url).expecting(move || Some(cluster));
+        fs::create_dir(folder.path().join("lost+found")).unwrap();
+        let error = opener.archive().await.unwrap_err().to_string();
+        assert!(
+            error.contains(&format!("'reckon backup create --backup {url}'")),
+            "{error}"
+        );
+
+        fs::create_dir(folder.path().join(cluster.to_string())).unwrap();
+        opener.archive().await.unwrap();
+
+        let bucket = Opener::fixed(Archive::in_memory()).expecting(move || Some(cluster));
+        bucket.archive().await.unwrap();
     }
 }

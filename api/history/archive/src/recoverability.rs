@@ -1,6 +1,6 @@
 //! Whether the archive and the recovery key would bring the cluster back, for the status, the metrics and the console.
 //!
-//! Only the leader knows the archive, and only each server its key files, so servers poll each other.
+//! Only the leader knows the archive, and only each server its key files, so each server adds its verdict to the exchange between peers.
 
 use crate::SharedStatus;
 use crate::recovery_key::{Keeper, NeededKey, Record, Sources};
@@ -9,12 +9,14 @@ use bytes::Bytes;
 use eventstore::{Time, VERSION_RECOVERY, View};
 use protocol::{RecoveryProof, RecoveryStatus, RecoveryWarning};
 use replica::Replica;
-use replica::peer_calls::{ask_peers, serve_peers};
+use replica::peer_calls::{ask_some, serve_peers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Returns a server's own [`RecoveryStatus`] as JSON.
+/// The section of the exchange with a server's own [`RecoveryStatus`].
+const SECTION: &str = "recovery";
+/// Returns the same as JSON, for releases before 0.6.
 const METHOD_STATUS: &str = "recovery-status";
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -22,8 +24,8 @@ pub struct Recoverability {
     replica: Replica,
     archiving: SharedStatus,
     pub keeper: Arc<Keeper>,
-    /// The answers to the last poll, by name.
-    peers: Mutex<BTreeMap<String, RecoveryStatus>>,
+    /// The answers of older releases to the last poll, by name.
+    polled: Mutex<BTreeMap<String, RecoveryStatus>>,
 }
 
 impl Recoverability {
@@ -32,7 +34,7 @@ impl Recoverability {
             replica: replica.clone(),
             archiving,
             keeper: Keeper::new(replica, sources),
-            peers: Mutex::default(),
+            polled: Mutex::default(),
         });
         serve_peers(replica, METHOD_STATUS, &this, |this, _| {
             serde_json::to_vec(&this.own()).unwrap_or_default().into()
@@ -40,7 +42,7 @@ impl Recoverability {
         this
     }
 
-    /// Polls the other servers, and logs each lost key file once. Never returns.
+    /// Publishes this server's status, polls the older servers, and logs each lost key file once. Never returns.
     pub async fn run(self: Arc<Self>) {
         let mut logged = Vec::new();
         loop {
@@ -50,23 +52,33 @@ impl Recoverability {
                 tracing::warn!("{warning}");
             }
             logged = lost;
-            let answers = ask_peers(&self.replica, METHOD_STATUS, Bytes::new()).await;
+
+            self.replica.publish(SECTION, &self.own());
+            let older = self.replica.sections::<RecoveryStatus>(SECTION).older;
+            let answers = ask_some(&self.replica, &older, METHOD_STATUS, Bytes::new()).await;
             let parse =
                 |(name, json): (String, Bytes)| Some((name, serde_json::from_slice(&json).ok()?));
             let answers = answers.into_iter().filter_map(parse).collect();
-            *self.peers.lock().unwrap_or_else(PoisonError::into_inner) = answers;
+            *self.polled.lock().unwrap_or_else(PoisonError::into_inner) = answers;
         }
     }
 
     /// This server's lost key files, each with its remedy.
     pub fn lost_keys(&self) -> Vec<String> {
-        self.keeper.sources.lost_keys(&self.replica.view())
+        // An old view may name a key of the Secrets that has been rotated away since.
+        let view = self.replica.has_caught_up().then(|| self.replica.view());
+        self.keeper.sources.lost_keys(view.as_ref())
     }
 
     /// The leader's verdict, with every server's warnings.
     pub fn status(&self) -> RecoveryStatus {
         let (own, leader) = (self.own(), self.replica.node().term_and_leader());
-        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self
+            .polled
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        peers.extend(self.replica.sections(SECTION).received);
         let of_leader = leader.and_then(|(_, leader)| peers.get(&leader.name));
         let of_leader = of_leader.filter(|it| it.key_id == own.key_id);
         let all = std::iter::once(&own).chain(peers.values());
@@ -120,9 +132,7 @@ impl Recoverability {
             true => "the cluster has no recovery key; upgrade every server, run 'reckon upgrade finish', and then 'reckon recovery-key create FILE'",
             false => "the cluster has no recovery key; run 'reckon recovery-key create FILE'",
         })?;
-        if let Some(error) = &archive.error {
-            return Err(format!("the archive cannot be checked or written: {error}"));
-        }
+        archive.check_writable()?;
         let point = archive.archived_keys.clone();
         let point = point.ok_or("no leader has checked the archive yet")??;
         let (archived, key_id) = (&point.record.bundles, record.key_id());

@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::defects::Gap;
+
+/// The most gaps in a finding. Those are the newest.
+pub(super) const MAX_GAPS: usize = 100;
 const ASSIGNMENT_LIFETIME: Duration = Duration::from_secs(10);
 /// A proof that has not been renewed for this long no longer counts.
 const PROOF_LIFETIME: Duration = Duration::from_secs(300);
@@ -50,6 +54,9 @@ pub(super) struct Finding {
     /// None: the damage is in the way of a recovery.
     pub proof: Option<Proof>,
     pub damage: Option<Damage>,
+    /// Oldest first. A release before 0.6 reports none.
+    #[serde(default)]
+    pub gaps: Vec<Gap>,
 }
 
 /// All files from a base up to this event were read, and have the server's own digest.
@@ -76,7 +83,7 @@ pub(super) struct Damage {
 pub(super) struct Reports {
     assignment: Option<(Assignment, Instant)>,
     pub own: Report,
-    /// The process of each server that has led this one.
+    /// The process of each server that has led this one, or exchanged reports with it.
     pub leaders: BTreeMap<String, Uuid>,
     /// On the leader: the last answers, and the last finding with the time of its listing's arrival.
     pub peers: BTreeMap<String, Report>,

@@ -10,14 +10,15 @@ use seams::{Refusal, RefusalCode};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::defects::Gap;
 use super::identity::Identity;
-use super::reports::{Place, Proof, Reports};
+use super::reports::{MAX_GAPS, Place, Proof, Reports};
 use super::{ArchivedKeys, branches};
 
 /// A leader that nobody has told how far its archive reaches may look for so long before that counts as not archived.
 const FIRST_SCAN_GRACE: Duration = Duration::from_secs(30);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// The peers' method that asks the leader how far it has archived.
+/// The peers' method that asks the leader how far it has archived, for releases before 0.6.
 pub const METHOD_ARCHIVED: &str = "archived";
 
 /// How the archive stands, as this server knows.
@@ -61,6 +62,14 @@ impl ArchiveStatus {
         }
     }
 
+    /// On the leader: fails, with the reason for the status, unless its last action has succeeded.
+    pub fn check_writable(&self) -> Result<(), String> {
+        match &self.error {
+            Some(error) => Err(format!("the archive cannot be checked or written: {error}")),
+            None => Ok(()),
+        }
+    }
+
     /// On the leader: how far the archive is proved, or why it is not.
     pub fn proof(&self) -> Result<Proof, String> {
         let reports = &self.reports;
@@ -90,6 +99,12 @@ impl ArchiveStatus {
         })
     }
 
+    /// On the leader: the revisions within the archive's retention that it lacks, as far as they have been found.
+    pub fn gaps(&self) -> &[Gap] {
+        let finding = self.reports.finding.as_ref();
+        finding.map_or(&[], |(it, _)| &it.gaps)
+    }
+
     /// On the leader: what does not keep the newest state from being recovered.
     pub(crate) fn warnings(&self, replica: &Replica) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.branch.as_deref().map(branches::warning));
@@ -101,6 +116,7 @@ impl ArchiveStatus {
         if let Some(damage) = self.reports.proof().and(self.reports.damage()) {
             warnings.push(format!("an older part of the archive cannot be read ({}). 'reckon backup verify' shows what can be recovered", damage.why));
         }
+        warnings.extend(gaps_warning(self.gaps()));
         for (name, report) in &self.reports.peers {
             if let Place::Unreadable(why) = &report.place {
                 warnings.push(format!("{name} failed to read the archive ({why}). Check its credentials and mounts before it becomes the leader"));
@@ -116,6 +132,19 @@ impl ArchiveStatus {
             .is_none_or(|since| since.elapsed() < FIRST_SCAN_GRACE);
         self.revision.is_none() && self.error.is_none() && looks
     }
+}
+
+fn gaps_warning(gaps: &[Gap]) -> Option<String> {
+    if gaps.is_empty() {
+        return None;
+    }
+    let mut listed = Vec::from_iter(gaps.iter().map(Gap::to_string)).join(", ");
+    if gaps.len() == MAX_GAPS {
+        listed += ", and perhaps earlier ones";
+    }
+    Some(format!(
+        "the archive lacks {listed}, so no moment there can be recovered. 'reckon backup list' has the times"
+    ))
 }
 
 /// What all may look at while it is kept.
@@ -139,7 +168,7 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// What the leader says of its archive. None: it keeps none.
-type LeaderStatus = Option<(String, Option<u64>)>;
+pub(super) type LeaderStatus = Option<(String, Option<u64>)>;
 
 /// So that whoever leads next knows how far the archive reaches, though it can't be read then. None: nobody could be asked.
 pub(super) async fn ask_leader(replica: &Replica) -> Option<(String, LeaderStatus)> {

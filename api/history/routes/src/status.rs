@@ -6,7 +6,9 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
 use archive::Recoverability;
-use protocol::{ArchiveStatus, BrokenLink, Build, CertificateStatus, Peer, Resilience, Status};
+use protocol::{
+    ArchiveStatus, BrokenLink, Build, CertificateStatus, NotCounted, Peer, Resilience, Status,
+};
 use recovery::new_cluster::handover;
 use replica::Replica;
 use types::conditions;
@@ -105,6 +107,11 @@ fn resilience(replica: &Replica) -> Resilience {
         from: link.from,
         to: link.to,
     });
+    let not_counted = found.not_counted.into_iter().map(|voter| NotCounted {
+        name: voter.name,
+        reason: voter.obstacle.code().to_owned(),
+        message: voter.obstacle.to_string(),
+    });
     Resilience {
         can_lose: found.can_lose,
         cannot_lose: found.cannot_lose,
@@ -112,6 +119,7 @@ fn resilience(replica: &Replica) -> Resilience {
         up: found.up,
         down: found.down,
         broken_links: broken_links.collect(),
+        not_counted: Some(not_counted.collect()),
     }
 }
 

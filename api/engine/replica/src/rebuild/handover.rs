@@ -2,8 +2,8 @@
 //!
 //! A damaged leader is better than none. So a damaged server campaigns again when no healthy voter answers, or none gets elected.
 
-use super::health::{self, Answer, Health};
 use crate::Replica;
+use crate::health::{self, Answer, Health};
 use raft::{NodeId, TransferError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -34,7 +34,7 @@ async fn while_damaged(replica: &Replica) {
     let mut last_log = node.status().last_log;
     while replica.damage().is_some() {
         let read = timeout(READ_TIMEOUT, node.read_index());
-        let (answers, read) = futures::future::join(health::poll(replica), read).await;
+        let (answers, read) = futures::future::join(health::ask_all(replica), read).await;
         let own = health::own(replica);
         let voters = Vec::from_iter(answers.iter().filter(|(member, _)| member.voter));
         let healthy = voters.iter().filter(|(_, it)| is_better_leader(it, &own));

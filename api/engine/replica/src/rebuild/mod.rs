@@ -5,11 +5,11 @@
 
 mod copy;
 pub mod handover;
-pub mod health;
 mod plan;
 
 use crate::Replica;
 use crate::damage::Marker;
+use crate::health;
 use crate::rebuild_status::Phase;
 use seams::Peer;
 use std::time::Duration;
@@ -122,7 +122,7 @@ async fn claim(replica: &Replica, failures: usize) -> Result<Peer, String> {
 }
 
 async fn choose(replica: &Replica, failures: usize) -> Result<Peer, String> {
-    let others = health::poll(replica).await;
+    let others = health::ask_all(replica).await;
     let situation = plan::Situation {
         name: replica.name(),
         own: health::own(replica),

@@ -1,7 +1,7 @@
 //! Decides from which member a damaged server copies its state, or why it cannot yet.
 
-use super::health::{Answer, Health};
 use crate::damage::RECOVER_FROM_BACKUP;
+use crate::health::{Answer, Health};
 use raft::{LAG_MAX, Member, NodeId, how_to_rebuild};
 use seams::Peer;
 

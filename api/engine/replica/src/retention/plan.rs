@@ -21,7 +21,7 @@ const GAP_PROBES: u64 = 64;
 pub struct Limits {
     pub pinned: Option<u64>,
     pub pinned_renewals: Option<u64>,
-    /// It limits the policy and the size bound. Renewals are not archived.
+    /// It limits the policy, the flags and the size bound. Renewals are not archived.
     pub archived: Option<u64>,
 }
 
@@ -48,10 +48,7 @@ pub fn plan(replica: &Replica, rules: &Rules, by_size: Option<u64>, limits: Limi
         // The step that reaches a hold may be short, because no later step can follow.
         (to >= from + STEP_REVISIONS || (to > from && Some(to) == held)).then_some(to)
     };
-    let prune = |from: u64, rule: Rule| {
-        let archived = limits.archived.filter(|_| !rule.is_flag);
-        advance(from, rule, [limits.pinned, archived])
-    };
+    let prune = |from: u64, rule: Rule| advance(from, rule, [limits.pinned, limits.archived]);
     let bounded = by_size.map(|to| within(to, [limits.pinned, limits.archived]));
     let all = prune(retention.horizon(), rules.all).max(bounded);
     let all = all.filter(|to| *to > retention.horizon()).unwrap_or(0);

@@ -10,7 +10,7 @@ pub const EPHEMERAL: [&str; 2] = ["events", LEASES];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
     pub keep: Retain,
-    /// A flag prunes on time, even what the archive has not received.
+    /// A flag's age is exact, and the policy's advances in steps.
     pub is_flag: bool,
 }
 

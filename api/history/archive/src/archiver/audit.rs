@@ -7,7 +7,8 @@ use tokio::time::timeout;
 
 use super::context::Context;
 use crate::chains::Heads;
-use crate::reports::Damage;
+use crate::defects::Gap;
+use crate::reports::{Damage, MAX_GAPS};
 use crate::{Archive, ArchiveError, Chain, Chains, Defect, Moment, StoredFile, holes, load};
 
 /// One check goes back no further than the base before this many headers that it has not read yet. The next goes on from there.
@@ -30,11 +31,20 @@ impl Difference {
     }
 }
 
-/// Looks for damage that is not in the way of the newest state.
+/// What is wrong with the files that the newest state does not need.
+#[derive(Default)]
+pub(super) struct OlderFinding {
+    pub damage: Option<Damage>,
+    pub gaps: Vec<Gap>,
+    /// The check has not reached the oldest files.
+    pub is_partial: bool,
+}
+
+/// Looks for damage and gaps that are not in the way of the newest state.
 pub(super) async fn check_older(
     archive: &Archive,
     replica: &Replica,
-) -> Result<Option<Damage>, ArchiveError> {
+) -> Result<OlderFinding, ArchiveError> {
     let cluster = replica.view().cluster;
     let contents = archive.listing(cluster).await?;
     let newest_first = contents.segments.iter().rev();
@@ -48,12 +58,19 @@ pub(super) async fn check_older(
         .next_back()
         .map_or(0, |(revision, _)| *revision);
     let Some(chains) = Chains::find_since(archive, cluster, since, &mut Heads::new()).await? else {
-        return Ok(None);
+        return Ok(OlderFinding::default());
     };
     let hole = holes::first(&chains, replica.store().horizon().max(since));
     let hole = hole
         .map(|(after, _)| Damage::because(format!("events after revision {after} are missing")));
-    Ok(damage(&chains).or(hole))
+
+    let mut gaps = chains.gaps();
+    gaps.drain(..gaps.len().saturating_sub(MAX_GAPS));
+    Ok(OlderFinding {
+        damage: damage(&chains).or(hole),
+        gaps,
+        is_partial: since > chains.expired,
+    })
 }
 
 pub(super) fn damage(chains: &Chains) -> Option<Damage> {

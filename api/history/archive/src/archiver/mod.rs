@@ -45,13 +45,7 @@ pub async fn run(
     shared: SharedStatus,
     keeper: Option<Arc<Keeper>>,
 ) {
-    let server = replica.clone();
-    let own_url = url.clone();
-    let is_new = move || {
-        peers::is_archiver(&server)
-            && Identity::of(&server.view()).is_none_or(|it| it.url != own_url)
-    };
-    let opener = store.map_or_else(|| Opener::creating_if(&url, is_new), Opener::fixed);
+    let opener = store.map_or_else(|| opener(&replica, &url), Opener::fixed);
     let context = Context {
         replica,
         url,
@@ -62,6 +56,24 @@ pub async fn run(
         keeper,
     };
     run_in(context).await;
+}
+
+/// Only the leader creates a directory, and only for a URL that the log does not know.
+fn opener(replica: &Replica, url: &str) -> Opener {
+    let archived = {
+        let (replica, url) = (replica.clone(), url.to_owned());
+        move || {
+            let view = replica.view();
+            Identity::of(&view)
+                .filter(|it| it.url == url)
+                .map(|_| view.cluster)
+        }
+    };
+    let is_new = {
+        let (replica, archived) = (replica.clone(), archived.clone());
+        move || peers::is_archiver(&replica) && archived().is_none()
+    };
+    Opener::creating_if(url, is_new).expecting(archived)
 }
 
 /// Never returns.

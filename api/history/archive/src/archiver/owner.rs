@@ -101,7 +101,7 @@ impl Ownership {
         Ok(())
     }
 
-    /// `leaders` has the process of each server that has led this one.
+    /// `leaders` has the process of each server that has been this one's peer.
     fn may_take(
         &mut self,
         version: u64,

@@ -1,18 +1,36 @@
-//! The calls between servers about the archive. They make no request to the store.
+//! What servers tell each other about the archive, in the exchange between peers. It makes no request to the store.
+
+use std::collections::BTreeMap;
 
 use apiserver::registry::outbound;
 use replica::Replica;
-use replica::peer_calls::{ask_peers, serve_peers};
+use replica::peer_calls::{ask_some, serve_peers};
+use replica::sections::Sections;
+use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
+use uuid::Uuid;
 
 use super::context::Context;
 use crate::identity::Identity;
 use crate::reports::{Assignment, Report};
-use crate::status::{ArchiveStatus, ask_leader, record_leader_status, update};
+use crate::status::{ArchiveStatus, LeaderStatus, ask_leader, record_leader_status, update};
 
-/// Takes an [`Assignment`], and returns a [`Report`], both as JSON.
+const SECTION: &str = "archive";
+/// For releases before 0.6. It takes an [`Assignment`], and returns a [`Report`], both as JSON.
 const METHOD: &str = "archive-report";
 const FOLLOW_TICKS: u32 = 5;
+
+/// One server's part in the archive. A wire format.
+#[derive(Serialize, Deserialize)]
+struct Section {
+    process: Uuid,
+    /// How far the archive reaches, as far as this server knows.
+    revision: Option<u64>,
+    /// The leader's own, or the one that a follower has accepted.
+    assignment: Option<Assignment>,
+    /// It is about that assignment's archive.
+    report: Report,
+}
 
 /// Whether this server leads, and has applied all earlier terms. The history of a fenced one is not the majority's.
 pub(super) fn is_archiver(replica: &Replica) -> bool {
@@ -25,11 +43,11 @@ pub(super) fn is_archiver(replica: &Replica) -> bool {
         && !outbound::is_disabled(&view)
 }
 
-/// A follower asks the leader how far it has archived. Never returns.
+/// A follower learns how far the leader has archived. Never returns.
 pub(super) async fn follow(context: &Context) {
     loop {
         sleep(context.tick * FOLLOW_TICKS).await;
-        if let Some((leader, status)) = ask_leader(&context.replica).await
+        if let Some((leader, status)) = leader_status(&context.replica).await
             && !is_archiver(&context.replica)
         {
             update(&context.shared, |it| {
@@ -39,7 +57,17 @@ pub(super) async fn follow(context: &Context) {
     }
 }
 
-/// The leader names the prover, and collects the reports. Never returns.
+/// A leader without a section is asked: it is of an older release, has just started, or has no archive.
+async fn leader_status(replica: &Replica) -> Option<(String, LeaderStatus)> {
+    let (_, leader) = replica.node().term_and_leader()?;
+    let mut sections = replica.sections::<Section>(SECTION).received.into_iter();
+    match sections.find(|(name, _)| *name == leader.name) {
+        Some((name, section)) => Some((name, Some((section.report.url, section.revision)))),
+        None => ask_leader(replica).await,
+    }
+}
+
+/// The leader names the prover and collects the reports, and a follower takes its assignment. Never returns.
 pub(super) async fn assign(context: &Context) {
     let Context {
         replica, shared, ..
@@ -51,35 +79,90 @@ pub(super) async fn assign(context: &Context) {
     });
     loop {
         sleep(context.tick).await;
-        if !is_archiver(replica) {
-            update(shared, |it| {
-                it.reports.peers.clear();
-                it.reports.finding = None;
-            });
-            continue;
+        let sections = replica.sections::<Section>(SECTION);
+        let processes = sections
+            .received
+            .iter()
+            .map(|(name, it)| (name.clone(), it.process));
+        update(shared, |it| it.reports.leaders.extend(processes));
+
+        if is_archiver(replica) {
+            lead(context, sections).await;
+        } else {
+            take_assignment(context, sections);
         }
-        let leader = replica.name().to_owned();
-        let identity = Identity::of(&replica.view()).map(|it| it.id);
-        let assignment = update(shared, |it| Assignment {
+
+        let section = update(shared, |it| Section {
             process: it.process,
-            prover: it.reports.follower_to_prove().unwrap_or(leader.clone()),
-            leader,
-            identity,
-            branch: it.branch.clone(),
-            archived: it.passed,
-            list_from: it.listed_from,
+            revision: it.revision,
+            assignment: it.reports.assignment(),
+            report: own_report(it),
         });
-        update(shared, |it| it.reports.accept(assignment.clone()));
-        let json = serde_json::to_vec(&assignment).unwrap_or_default();
-        let answers = ask_peers(replica, METHOD, json.into()).await.into_iter();
-        let peers =
-            answers.filter_map(|(name, json)| Some((name, serde_json::from_slice(&json).ok()?)));
-        update(shared, |it| it.reports.record(peers.collect(), &assignment));
+        replica.publish(SECTION, &section);
     }
+}
+
+async fn lead(context: &Context, sections: Sections<Section>) {
+    let Context {
+        replica, shared, ..
+    } = context;
+    let leader = replica.name().to_owned();
+    let identity = Identity::of(&replica.view()).map(|it| it.id);
+    let assignment = update(shared, |it| Assignment {
+        process: it.process,
+        prover: it.reports.follower_to_prove().unwrap_or(leader.clone()),
+        leader,
+        identity,
+        branch: it.branch.clone(),
+        archived: it.passed,
+        list_from: it.listed_from,
+    });
+    update(shared, |it| it.reports.accept(assignment.clone()));
+
+    let mut reports = BTreeMap::new();
+    for (name, section) in sections.received {
+        if section
+            .assignment
+            .is_some_and(|it| it.is_about(&assignment))
+        {
+            reports.insert(name, section.report);
+        }
+    }
+    let json = serde_json::to_vec(&assignment).unwrap_or_default();
+    for (name, json) in ask_some(replica, &sections.older, METHOD, json.into()).await {
+        if let Ok(report) = serde_json::from_slice(&json) {
+            reports.insert(name, report);
+        }
+    }
+    update(shared, |it| it.reports.record(reports, &assignment));
+}
+
+fn take_assignment(context: &Context, sections: Sections<Section>) {
+    let leader = context
+        .replica
+        .node()
+        .term_and_leader()
+        .map(|(_, it)| it.name);
+    let mut sections = sections.received.into_iter();
+    let of_leader = sections.find(|(name, _)| Some(name) == leader.as_ref());
+    // A new leader's section may still have its predecessor's assignment.
+    let assignment = of_leader.and_then(|(name, it)| it.assignment.filter(|it| it.leader == name));
+
+    update(&context.shared, |it| {
+        it.reports.peers.clear();
+        it.reports.finding = None;
+        if let Some(assignment) = assignment {
+            it.reports.accept(assignment);
+        }
+    });
 }
 
 fn accept(status: &mut ArchiveStatus, assignment: Assignment) -> Report {
     status.reports.accept(assignment);
+    own_report(status)
+}
+
+fn own_report(status: &ArchiveStatus) -> Report {
     Report {
         url: status.url.clone(),
         ..status.reports.own.clone()

@@ -121,6 +121,7 @@ impl Prover {
             Ok(Finding {
                 proof: None,
                 damage: Some(damage),
+                ..Finding::default()
             })
         };
         if contents.files().next().is_none() {
@@ -177,7 +178,7 @@ impl Prover {
         };
         Ok(Finding {
             proof: Some(proof),
-            damage: None,
+            ..Finding::default()
         })
     }
 

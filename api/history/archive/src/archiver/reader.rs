@@ -6,7 +6,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-use super::audit::{self, Difference};
+use super::audit::{self, Difference, OlderFinding};
 use super::context::Context;
 use super::prover::{Older, Prover};
 use crate::reports::{Assignment, Damage, Place};
@@ -27,7 +27,7 @@ pub(super) struct Reader {
     proved: watch::Sender<Option<u64>>,
     /// The older files as of their last check, and what that found.
     checked: Option<Older>,
-    old_damage: Option<Damage>,
+    older: OlderFinding,
     folded: Option<Time>,
     difference: Option<Difference>,
 }
@@ -37,7 +37,7 @@ pub(super) enum Outcome {
     Proved(Box<Prover>),
     /// Only a listing can find the next file.
     Stuck,
-    OlderChecked(Older, Option<Damage>),
+    OlderChecked(Older, OlderFinding),
     Folded(Option<Difference>),
 }
 
@@ -77,7 +77,8 @@ impl Reader {
             && let Some(proof) = &mut finding.proof
         {
             proof.folded = self.folded;
-            finding.damage.clone_from(&self.old_damage);
+            finding.damage.clone_from(&self.older.damage);
+            finding.gaps.clone_from(&self.older.gaps);
         }
         let proof = finding.as_ref().and_then(|it| it.proof.as_ref());
         self.proved.send_replace(proof.map(|it| it.revision));
@@ -139,8 +140,8 @@ impl Reader {
                     false => Outcome::Stuck,
                 },
                 Action::CheckOlder => {
-                    let damage = audit::check_older(&prover.archive, &context.replica).await?;
-                    Outcome::OlderChecked(prover.older, damage)
+                    let found = audit::check_older(&prover.archive, &context.replica).await?;
+                    Outcome::OlderChecked(prover.older, found)
                 }
                 Action::Fold => {
                     Outcome::Folded(audit::fold(&prover.archive, &context, proved).await?)
@@ -151,7 +152,7 @@ impl Reader {
         work.boxed()
     }
 
-    /// False if the action has failed, or has found a fault that should be looked at again soon.
+    /// False if the action has failed, has work left, or has found a fault that should be looked at again soon.
     pub fn finish(
         &mut self,
         context: &Context,
@@ -172,9 +173,10 @@ impl Reader {
                 return is_proved;
             }
             Ok(Outcome::Stuck) => schedule.forget(Task::Prove),
-            Ok(Outcome::OlderChecked(older, damage)) => {
+            Ok(Outcome::OlderChecked(older, found)) => {
                 self.checked = Some(older);
-                self.old_damage = damage;
+                self.older = found;
+                return !self.older.is_partial;
             }
             Ok(Outcome::Folded(difference)) => {
                 self.folded = difference.is_none().then(|| context.replica.now());
@@ -201,7 +203,7 @@ impl Reader {
         match task {
             // The next attempt sees whether an outage of the store has passed.
             Task::CheckOlder if error.is_transient() => {}
-            Task::CheckOlder => self.old_damage = Some(Damage::because(error.to_string())),
+            Task::CheckOlder => self.older.damage = Some(Damage::because(error.to_string())),
             Task::Fold => {
                 if let Some(prover) = &self.prover {
                     prover.archive.note_damage(error);
@@ -219,7 +221,7 @@ impl Reader {
 async fn identify(context: Context, assignment: Assignment) -> Outcome {
     let archive = match context.opener.archive().await {
         Ok(archive) => archive.on_branch(assignment.branch.as_deref()),
-        // The directory does not exist.
+        // The directory does not exist, or has nothing of this cluster.
         Err(ArchiveError::Refused(_)) => return Outcome::Identified(Place::Other, None),
         Err(error) => return Outcome::Identified(Place::Unreadable(error.to_string()), None),
     };

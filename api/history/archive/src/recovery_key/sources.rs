@@ -87,9 +87,9 @@ impl Sources {
             .map_err(|why| format!("{}: {why}", path.display()))
     }
 
-    /// The key files that the next start would miss, each with its remedy.
-    pub fn lost_keys(&self, view: &View) -> Vec<String> {
-        let id = secrets_key_id(view);
+    /// The key files that the next start would miss, each with its remedy. Only a current view tells which key the Secrets need.
+    pub fn lost_keys(&self, view: Option<&View>) -> Vec<String> {
+        let id = view.and_then(secrets_key_id);
         let secrets = id.and_then(|id| self.secrets_key(&id).err()).map(|why| {
             format!(
                 "the key file of the Secrets is lost: {why}. Do not restart this server. Copy the file from another server, or \

@@ -177,7 +177,8 @@ impl<'a> Quorum<'a> {
     }
 }
 
-/// A server lacks the reports of the peers that it does not hear, so another may know more than the leader.
+/// A server lacks the reports of the peers that it does not hear, so another may know more than the leader. A release before 0.6
+/// counts voters that store nothing, so its view comes last.
 fn best_view<'a>(statuses: &[&'a Status], source: &Status) -> Option<View<'a>> {
     let is_in_step = |status: &Status| {
         !has_lost_majority(source) && !status.majority_lost && status.term == source.term
@@ -194,6 +195,7 @@ fn best_view<'a>(statuses: &[&'a Status], source: &Status) -> Option<View<'a>> {
         let resilience = it.resilience;
         let is_second_hand = it.server != source.name;
         (
+            resilience.not_counted.is_none(),
             resilience.unknown.len(),
             is_second_hand,
             resilience.down.len(),

@@ -14,6 +14,7 @@ Start the missing servers, or repair the network between them. If a majority is 
 'reckon server --inspect --data-dir DIR' on each.
 Then follow docs/operate/recovery.md, which is installed as /usr/share/doc/reckon/operate/recovery.md.";
 pub(super) const TROUBLESHOOTING: &str = "docs/operate/troubleshooting.md";
+pub const WHY_UNKNOWN: &str = "a server has just started or been elected, is out of reach or low on disk space, or runs a release before 0.5";
 pub const LINK_REMEDY: &str =
     "check the firewalls and routes between them, and their logs for a rejected certificate";
 
@@ -45,6 +46,19 @@ fn cannot_reach(from: &str, to: &[impl AsRef<str>]) -> String {
 /// A clause such as `writes would stop without a or b`.
 pub fn would_stop(voters: &[String]) -> String {
     format!("writes would stop without {}", list(voters, "or"))
+}
+
+/// One clause for each running voter that would not store a new entry.
+pub fn not_counted(resilience: &Resilience) -> Vec<String> {
+    let voters = resilience.not_counted.iter().flatten();
+    let clauses = voters.map(|it| {
+        format!(
+            "{} does not count, because {}",
+            escape(&it.name),
+            escape(&it.message)
+        )
+    });
+    clauses.collect()
 }
 
 /// The paragraphs that follow the table.
@@ -103,9 +117,10 @@ fn losses(resilience: &Resilience) -> String {
     if !unknown.is_empty() {
         let names = list(unknown, "or");
         lines.push(format!(
-            "Whether the cluster can lose {names} is unknown: a server has just started, is out of reach, or runs a release before 0.5."
+            "Whether the cluster can lose {names} is unknown: {WHY_UNKNOWN}."
         ));
     }
+    lines.extend(not_counted(resilience).iter().map(|it| format!("{it}.")));
     lines.join("\n")
 }
 
@@ -241,6 +256,24 @@ mod tests {
         for (case, statuses, expected) in rows {
             check(case, &statuses, expected);
         }
+    }
+
+    #[test]
+    fn a_voter_that_does_not_count_is_named_even_under_an_earlier_leader() {
+        let mut with_reason = report("c|ab||abc||");
+        with_reason["resilience"]["notCounted"] =
+            json!([{"name": "c", "message": "its disk is full"}]);
+        let statuses = [
+            server("a", "yyy", report("abc|||abc||")),
+            server("b", "---", with_reason.clone()),
+            server("c", "---", with_reason),
+        ];
+        let lines = [
+            "The cluster can lose c.",
+            "The cluster cannot lose a or b:",
+            "c does not count, because its disk is full.",
+        ];
+        check("a leader of 0.5", &statuses, &lines);
     }
 
     #[test]

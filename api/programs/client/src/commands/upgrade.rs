@@ -100,6 +100,10 @@ async fn progress(client: &Client) -> Result<Progress> {
     let statuses = members.iter().filter_map(|it| it.status.as_deref().ok());
     if let Some(quorum) = Quorum::of(statuses) {
         progress.cannot_lose = quorum.voters_at_risk().to_vec();
+        progress.not_counted = quorum
+            .resilience()
+            .map(super::quorum_note::not_counted)
+            .unwrap_or_default();
     }
     Ok(progress)
 }

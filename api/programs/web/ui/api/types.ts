@@ -2754,6 +2754,24 @@ export type NoTrace = "pruned" | "otherLogic" | "notReproduced" | "timedOut" | "
 export type NotComparable = "pruned" | "otherLogic" | "noConfiguration" | "noDigest";
 
 /**
+ * A voter that would not store a new entry.
+ */
+export interface NotCounted {
+  /**
+   * The voter's name.
+   */
+  name: string;
+  /**
+   * `LowOnSpace`, `Silent` or `Behind`.
+   */
+  reason: string;
+  /**
+   * The reason as a clause.
+   */
+  message: string;
+}
+
+/**
  * A JSON merge patch.
  */
 export interface ObjectPatch {
@@ -3451,7 +3469,7 @@ export interface RequestOutcome {
 }
 
 /**
- * One server's view of the links between the members, by their names. A failure shows after about 5 s.
+ * One server's view of the members and their links, by their names. A broken link shows after about 5 s, and a lag after 15 s.
  */
 export interface Resilience {
   /**
@@ -3463,7 +3481,7 @@ export interface Resilience {
    */
   cannotLose: string[];
   /**
-   * The other voters: the answer depends on links that no server has reported.
+   * The other voters: the answer depends on something that no server has reported, or on who wins an election.
    */
   unknown: string[];
   /**
@@ -3478,6 +3496,10 @@ export interface Resilience {
    * The broken links, except those to members that are down.
    */
   brokenLinks: BrokenLink[];
+  /**
+   * The voters that are not down, and yet do not count towards a majority. Absent before 0.6, whose verdict ignores them.
+   */
+  notCounted?: NotCounted[] | null;
 }
 
 /**

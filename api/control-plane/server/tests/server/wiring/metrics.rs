@@ -99,6 +99,7 @@ async fn every_metric_has_help_and_a_name_by_convention() {
         ("reckon_raft_replication_lag_entries", "gauge"),
         ("reckon_raft_peer_answers", "gauge"),
         ("reckon_raft_can_lose", "gauge"),
+        ("reckon_raft_voter_not_counted", "gauge"),
         ("reckon_reconciler_broken_decisions", "gauge"),
         ("reckon_reconciler_set_aside_decisions", "gauge"),
         ("reckon_digest_checks", "counter"),

@@ -28,6 +28,9 @@ pub(super) struct Progress {
     /// The voters that must not be restarted now.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cannot_lose: Vec<String>,
+    /// Why running voters do not count, as clauses.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_counted: Vec<String>,
     pub next: Step,
 }
 
@@ -98,6 +101,7 @@ impl Progress {
             agents_error: agents.as_ref().err().cloned(),
             agents: agents.ok(),
             cannot_lose: Vec::new(),
+            not_counted: Vec::new(),
             next: Step::default(),
         };
         progress.next = progress.next_step(own_version);
@@ -210,9 +214,12 @@ impl Progress {
         }
         if !self.cannot_lose.is_empty() {
             let risk = quorum_note::would_stop(&self.cannot_lose);
-            parts.push(format!(
-                "Wait before a restart: {risk}. 'reckon status' has the cause.\n"
-            ));
+            let cause = if self.not_counted.is_empty() {
+                "'reckon status' has the cause".to_owned()
+            } else {
+                self.not_counted.join("; ")
+            };
+            parts.push(format!("Wait before a restart: {risk}. {cause}.\n"));
         }
         let (level, next) = (self.level_note(), output::escape(&self.next.message));
         parts.push(format!("{level}\nNext step: {next}.\n"));

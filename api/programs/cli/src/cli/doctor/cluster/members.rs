@@ -85,7 +85,17 @@ pub fn majority(survey: &Survey) -> Vec<Row> {
         )];
     }
     let confirmed = format!("a majority of the {voters} voters confirms {leader} as the leader");
-    vec![Check::Majority.ok(confirmed), losses(&quorum)]
+    let mut rows = vec![Check::Majority.ok(confirmed), losses(&quorum)];
+
+    let not_counted = quorum.resilience().map(quorum_note::not_counted);
+    let remedy = "wait if it is catching up; otherwise check its disk, and its link to the leader";
+    rows.extend(
+        not_counted
+            .into_iter()
+            .flatten()
+            .map(|it| Check::Majority.finding(it, remedy)),
+    );
+    rows
 }
 
 fn losses(quorum: &Quorum) -> Row {
@@ -100,9 +110,10 @@ fn losses(quorum: &Quorum) -> Row {
         Some(resilience) if resilience.unknown.is_empty() => {
             Check::Majority.ok("the cluster can lose any one voter")
         }
-        _ => Check::Majority.skipped(
-            "what the cluster can lose is unknown: a server has just started, is out of reach, or runs a release before 0.5",
-        ),
+        _ => Check::Majority.skipped(format!(
+            "what the cluster can lose is unknown: {}",
+            quorum_note::WHY_UNKNOWN
+        )),
     }
 }
 
