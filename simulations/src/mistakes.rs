@@ -105,10 +105,14 @@ impl Mistakes {
     }
 
     pub async fn check_expiry(&mut self, retained: &Retained) -> Result<(), Violation> {
-        self.kept.note_pruning(&self.files, retained).await?;
         self.kept
             .check_expiry(&self.files, retained, &mut self.counts)
             .await
+    }
+
+    /// Recovers what the leader calls recoverable now.
+    pub async fn check_recovery_point(&mut self, cluster: &SimCluster) -> Result<(), Violation> {
+        self.recover(cluster, "spare").await.map(drop)
     }
 
     pub fn heal(&mut self) {
@@ -255,6 +259,7 @@ impl Mistakes {
                 self.counts.proofs_recovered += 1;
                 let proved = recovered?;
                 if self.counts.archives_damaged == 0 {
+                    proved::check_no_gap_is_named(cluster)?;
                     self.kept
                         .check_moments(cluster, &archive, proved, &self.rng)
                         .await?;

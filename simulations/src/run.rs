@@ -2,6 +2,7 @@
 
 mod ending;
 mod progress;
+mod verdicts;
 
 use crate::agents;
 use crate::cluster::SimCluster;
@@ -381,6 +382,7 @@ impl Simulation {
         self.restore_workload.iter().for_each(RestoreWorkload::stop);
         self.mistakes.iter_mut().for_each(Mistakes::heal);
         self.check_progress(SimRng::new(seed, 16)).await?;
+        self.check_verdicts(SimRng::new(seed, 19)).await?;
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
         faults.heal(cluster).await;
         // These waits can outlast a retention, so history must be read before it is pruned.

@@ -118,8 +118,31 @@ impl Clients {
 
     /// Returns whether the write was acknowledged.
     pub async fn write(&self, endpoint: &Endpoint, key: u64, padding_bytes: usize) -> bool {
+        let request = new_request(&endpoint.replica);
+        self.send(endpoint, request, key, padding_bytes).await
+    }
+
+    /// A user's write is the first that low disk space stops.
+    pub async fn write_as_user(&self, endpoint: &Endpoint) -> bool {
+        let user = Actor::User {
+            user: "operator".into(),
+            groups: Vec::new(),
+            impersonator: None,
+            client: "".into(),
+            address: "".into(),
+        };
+        let request = endpoint.replica.request(user, Cause::default());
+        self.send(endpoint, request, 0, 0).await
+    }
+
+    async fn send(
+        &self,
+        endpoint: &Endpoint,
+        mut request: Request,
+        key: u64,
+        padding_bytes: usize,
+    ) -> bool {
         let before = self.lock().before_request();
-        let mut request = new_request(&endpoint.replica);
         let key = Key::new(keys::KEY_VALUES, "", key.to_string());
         let value = json!({"id": request.audit_id, "padding": "x".repeat(padding_bytes)});
         let change = stored::put(key, "Value", &value);

@@ -3,7 +3,7 @@
 use crate::faults::{heal, shuffled, start_in_any_order};
 use crate::invariants::remedies::{self, Remedy};
 use crate::invariants::{availability, fencing};
-use crate::members;
+use crate::members::{self, ChangeError};
 use crate::probe;
 use crate::survey::Survey;
 use crate::world::World;
@@ -35,22 +35,46 @@ pub async fn run(world: &mut World, rng: &SimRng) -> Result<Vec<Remedy>, Violati
         survey = judge(world).await?;
     }
     let mut carried_out = Vec::new();
-    while let Some(&remedy) = rng.pick(&remedies::printed(&world.history, &survey)?) {
+    loop {
+        let printed = remedies::printed(&world.history, &survey)?;
+        let Some(&chosen) = rng.pick(&printed) else {
+            return Ok(carried_out);
+        };
         if carried_out.len() == REMEDIES_MAX {
-            return Err(remedies::failed(remedy, &"too many remedies were needed"));
+            return Err(remedies::failed(chosen, &"too many remedies were needed"));
         }
+
         world.note_states();
         world.step += 1;
-        carried_out.push(remedy);
-        let restored = match remedy {
-            Remedy::Rebuild { machine, through } => rebuild(world, machine, through).await?,
-            Remedy::Recover { machine } => recover(world, machine).await?,
+        let (remedy, restored) = match carry_out(world, chosen).await? {
+            Ok(restored) => (chosen, restored),
+            Err(refusal) => {
+                let first = remedies::advised_first(&refusal.to_string(), &survey, &printed);
+                let first = first.ok_or_else(|| remedies::failed(chosen, &refusal))?;
+                let restored = carry_out(world, first).await?;
+                (
+                    first,
+                    restored.map_err(|error| remedies::failed(first, &error))?,
+                )
+            }
         };
+        carried_out.push(remedy);
+
         survey = settle(world).await?;
         remedies::check_restored(remedy, &survey, &restored)?;
         check(world, &survey)?;
     }
-    Ok(carried_out)
+}
+
+/// Returns the machines that must serve, or why the removal of a server has failed.
+async fn carry_out(
+    world: &mut World,
+    remedy: Remedy,
+) -> Result<Result<Vec<usize>, ChangeError>, Violation> {
+    match remedy {
+        Remedy::Rebuild { machine, through } => rebuild(world, machine, through).await,
+        Remedy::Recover { machine } => recover(world, machine).await.map(Ok),
+    }
 }
 
 async fn judge(world: &mut World) -> Result<Survey, Violation> {
@@ -81,19 +105,21 @@ async fn settle(world: &mut World) -> Result<Survey, Violation> {
     }
 }
 
-/// Removes a server, and joins an empty one under its name. Returns the machines that must serve.
+/// Removes a server, and joins an empty one under its name.
 async fn rebuild(
     world: &mut World,
     machine: usize,
     through: usize,
-) -> Result<Vec<usize>, Violation> {
+) -> Result<Result<Vec<usize>, ChangeError>, Violation> {
     let remedy = Remedy::Rebuild { machine, through };
     let mut endpoints = world.cluster.endpoints().into_iter();
     let endpoint = endpoints.find(|endpoint| endpoint.id.machine == through);
-    let endpoint = endpoint.expect("no time has passed since the survey found it serving");
+    let endpoint = endpoint.expect("the survey has just found it serving");
     let peer = world.cluster.machines[machine].peer.clone();
-    let removal = members::remove(world, &endpoint, machine).await?;
-    removal.map_err(|error| remedies::failed(remedy, &error))?;
+    if let Err(refusal) = members::remove(world, &endpoint, machine).await? {
+        return Ok(Err(refusal));
+    }
+
     let deadline = Instant::now() + PATIENCE;
     while endpoint
         .replica
@@ -110,7 +136,7 @@ async fn rebuild(
     world.retire(machine)?;
     let joined = members::join(world, &endpoint, Some(peer.name)).await?;
     let joined = joined.map_err(|error| remedies::failed(remedy, &error))?;
-    Ok(vec![through, joined])
+    Ok(Ok(vec![through, joined]))
 }
 
 /// Stops all servers, recovers the cluster from one disk, and joins an empty server. Returns the machines that must serve.

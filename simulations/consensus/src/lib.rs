@@ -1,7 +1,8 @@
 //! The cheap simulation: Raft, the replica and the store, with disk rollbacks that overlap other faults.
 //!
 //! `run` executes one seed. `faults` disturbs the `cluster` while `clients` write and read, and `ending` then acts as the operator who
-//! carries out the printed remedies. The `invariants` judge by `history`, a tree of all events that any server has applied, and never by a
+//! carries out the printed remedies. Amid lasting faults, `verdicts` then stops a server that the status calls dispensable.
+//! The `invariants` judge by `history`, a tree of all events that any server has applied, and never by a
 //! server's opinion about its ancestry.
 
 mod clients;
@@ -19,6 +20,7 @@ mod process;
 mod run;
 mod survey;
 mod trace;
+mod verdicts;
 mod witnessed;
 mod world;
 

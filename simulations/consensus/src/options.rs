@@ -14,6 +14,7 @@ pub mod stream {
     pub const FAULTS: u64 = 3;
     pub const OPERATOR: u64 = 4;
     pub const IMAGES: u64 = 5;
+    pub const LASTING: u64 = 6;
     pub const CLIENTS: u64 = 10;
     pub const DISKS: u64 = 1_000;
     pub const ENTROPY: u64 = 2_000;

@@ -1,4 +1,4 @@
-//! Runs one seed: form the cluster, run the steps, and restore service.
+//! Runs one seed: form the cluster, run the steps, restore service, and test the status amid lasting faults.
 
 use crate::clients::new_request;
 use crate::injected_bugs::InjectedBug;
@@ -6,7 +6,7 @@ use crate::invariants::remedies::Remedy;
 use crate::invariants::{availability, keeps_running};
 use crate::options::{Options, stream};
 use crate::world::World;
-use crate::{ending, faults};
+use crate::{ending, faults, verdicts};
 use eventstore::Digest;
 use fakes::{SimRng, panics, seeded_runtime};
 use futures::FutureExt;
@@ -31,6 +31,10 @@ pub struct Report {
     pub rebuilds: usize,
     /// Recoveries from one disk.
     pub recoveries: usize,
+    /// The voters that were left after the remedies.
+    pub voters: usize,
+    /// Whether a server that the status called dispensable was stopped.
+    pub has_lost_server: bool,
     /// The last digest of each running server.
     pub digests: Vec<Digest>,
 }
@@ -39,12 +43,14 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "seed {}: {} virtual seconds, {} writes, {} rebuilds, {} recoveries, digest {}",
+            "seed {}: {} virtual seconds, {} writes, {} rebuilds, {} recoveries, {} of {} voters stopped, digest {}",
             self.seed,
             self.virtual_s,
             self.writes,
             self.rebuilds,
             self.recoveries,
+            u8::from(self.has_lost_server),
+            self.voters,
             self.digests.first().copied().unwrap_or_default()
         )
     }
@@ -105,6 +111,14 @@ async fn simulate(world: &mut World) -> Result<Report, Violation> {
     let remedies = ending::run(world, &SimRng::new(seed, stream::OPERATOR)).await?;
     let is_recovery = |remedy: &&Remedy| matches!(remedy, Remedy::Recover { .. });
     let recoveries = remedies.iter().filter(is_recovery).count();
+
+    let voters = world.cluster.leader().map_or(0, |leader| {
+        let members = leader.replica.status().members;
+        members.iter().filter(|it| it.voter).count()
+    });
+    let has_lost_server =
+        voters >= 3 && verdicts::check(world, &SimRng::new(seed, stream::LASTING)).await?;
+
     let endpoints = world.cluster.endpoints();
     Ok(Report {
         seed,
@@ -112,6 +126,8 @@ async fn simulate(world: &mut World) -> Result<Report, Violation> {
         writes: world.clients.writes(),
         rebuilds: remedies.len() - recoveries,
         recoveries,
+        voters,
+        has_lost_server,
         digests: endpoints
             .iter()
             .map(|it| it.replica.view().digest)

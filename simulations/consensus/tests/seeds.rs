@@ -46,6 +46,24 @@ fn seeds_with_rollbacks_pass() {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
+/// In the first, an earlier removal ends a server during the rebuild. In the second, a removal is refused until others are done.
+#[test]
+fn the_operator_follows_the_order_of_removals() {
+    for seed in [971_060, 971_074] {
+        let report = run(seed).unwrap_or_else(|failure| panic!("{failure}"));
+        assert!(report.rebuilds > 0, "{report}");
+    }
+}
+
+/// Their faults are a full disk, two slow links, and a link that is too slow for the entries.
+#[test]
+fn a_dispensable_server_is_stopped_amid_lasting_faults() {
+    for seed in [8, 11, 27] {
+        let report = run(seed).unwrap_or_else(|failure| panic!("{failure}"));
+        assert!(report.has_lost_server, "{report}");
+    }
+}
+
 #[test]
 fn injected_bugs_are_caught() {
     for (bug, seed, invariant) in [
@@ -68,10 +86,14 @@ fn injected_bugs_are_caught() {
 fn full_a_thousand_consensus_seeds_pass() {
     let mut rebuilds = 0;
     let mut recoveries = 0;
+    let mut redundant = 0;
+    let mut lost_servers = 0;
     let summary = Batch::new(1..=1_000).run(run, |result| match result {
         Ok(report) => {
             rebuilds += report.rebuilds;
             recoveries += report.recoveries;
+            redundant += usize::from(report.voters >= 3);
+            lost_servers += usize::from(report.has_lost_server);
         }
         Err(failure) => eprintln!("{}", failure.headline()),
     });
@@ -82,4 +104,8 @@ fn full_a_thousand_consensus_seeds_pass() {
     );
     assert!(rebuilds > 0, "no seed needed a rebuild");
     assert!(recoveries > 0, "no seed needed a recovery");
+    assert!(
+        3 * lost_servers > 2 * redundant,
+        "only {lost_servers} of {redundant} seeds with three or more voters stopped a dispensable server"
+    );
 }

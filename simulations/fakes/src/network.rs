@@ -1,4 +1,5 @@
-//! The network between servers and agents. It drops, delays and duplicates messages, partitions hosts, and counts every fault.
+//! The network between servers and agents. It drops, delays and duplicates messages, partitions hosts, limits the bandwidth of links,
+//! and counts every fault.
 
 use super::SimRng;
 use async_trait::async_trait;
@@ -30,6 +31,8 @@ const VERSION_METHOD: &str = "level";
 const MAX_DUPLICATE_DELAY_MS: u64 = 2_000;
 /// A notification that has not arrived by then is lost.
 const NOTIFICATION_LIFETIME: Duration = Duration::from_secs(5);
+/// The messages on a limited link take turns in packets of this size, as connections do.
+const PACKET_BYTES: usize = 4 << 10;
 
 /// The outcome of sending one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +81,10 @@ struct NetState {
     faults: NetFaults,
     /// The base round-trip time between two servers. Injected delays add to it.
     round_trip: Duration,
+    /// The limit of each of a server's links, in bits a second and in each direction.
+    bandwidths: BTreeMap<String, u64>,
+    /// By sender and receiver. A packet holds the lock while it is on the link.
+    links: BTreeMap<(String, String), Arc<tokio::sync::Mutex<()>>>,
     /// The incarnation and RPC handler of each running server, by name.
     handlers: BTreeMap<String, (u64, Arc<dyn Handler>)>,
     incarnations: BTreeMap<String, u64>,
@@ -98,6 +105,8 @@ impl SimNet {
             rng,
             faults: NetFaults::default(),
             round_trip: Duration::ZERO,
+            bandwidths: BTreeMap::new(),
+            links: BTreeMap::new(),
             handlers: BTreeMap::new(),
             incarnations: BTreeMap::new(),
             cut: Directions::default(),
@@ -115,6 +124,15 @@ impl SimNet {
     /// Sets the base round-trip time between servers.
     pub fn set_round_trip(&self, round_trip: Duration) {
         self.lock().round_trip = round_trip;
+    }
+
+    /// Limits each link between this server and another, in each direction.
+    pub fn limit_bandwidth(&self, server: &str, bits_per_s: u64) {
+        self.lock().bandwidths.insert(server.to_owned(), bits_per_s);
+    }
+
+    pub fn lift_bandwidth_limits(&self) {
+        self.lock().bandwidths.clear();
     }
 
     pub fn counts(&self) -> NetCounts {
@@ -207,6 +225,30 @@ impl SimNet {
         Delivery::Arrives(Duration::from_micros(state.rng.between(50, 500)))
     }
 
+    /// Waits until a link has carried so many bytes.
+    async fn carry(&self, from: &str, to: &str, bytes: usize) {
+        let mut left = bytes;
+        while left > 0
+            && let Some(bits_per_s) = self.bandwidth(from, to)
+        {
+            let ends = (from.to_owned(), to.to_owned());
+            let link = self.lock().links.entry(ends).or_default().clone();
+            let packet = left.min(PACKET_BYTES);
+            let _turn = link.lock().await;
+            sleep(Duration::from_micros(
+                packet as u64 * 8_000_000 / bits_per_s,
+            ))
+            .await;
+            left -= packet;
+        }
+    }
+
+    fn bandwidth(&self, from: &str, to: &str) -> Option<u64> {
+        let state = self.lock();
+        let limits = [from, to].map(|server| state.bandwidths.get(server));
+        limits.into_iter().flatten().min().copied()
+    }
+
     /// Draws whether a delivered message is duplicated, and returns the duplicate's delay.
     fn duplicate_delay(&self) -> Option<Duration> {
         let mut state = self.lock();
@@ -256,7 +298,8 @@ pub struct NetHandle {
 
 impl NetHandle {
     /// Waits for one message to arrive. Never returns if the message is dropped.
-    async fn transmit(&self, from: &str, to: &str) {
+    async fn transmit(&self, from: &str, to: &str, bytes: usize) {
+        self.net.carry(from, to, bytes).await;
         let one_way = self.net.lock().round_trip / 2;
         match self.net.delivery(from, to) {
             Delivery::Arrives(after) => sleep(one_way + after).await,
@@ -265,11 +308,11 @@ impl NetHandle {
     }
 
     /// Like [`Self::transmit`], for the first message of a call or stream.
-    async fn dial(&self, to: &Peer) {
+    async fn dial(&self, to: &Peer, bytes: usize) {
         if self.net.lock().blocked_calls.contains(&self.name, &to.name) {
             return std::future::pending().await;
         }
-        self.transmit(&self.name, &to.name).await;
+        self.transmit(&self.name, &to.name, bytes).await;
     }
 
     /// One direction of a stream with a peer. A lost chunk breaks it, as a connection that times out does.
@@ -279,7 +322,10 @@ impl NetHandle {
         Box::pin(stream.then(move |chunk| {
             let delivery = net.delivery(&from, &to);
             let peer = peer.to_string();
+            let (net, from, to) = (net.clone(), from.clone(), to.clone());
             async move {
+                net.carry(&from, &to, chunk.as_ref().map_or(0, Bytes::len))
+                    .await;
                 match delivery {
                     Delivery::Arrives(after) => {
                         sleep(after).await;
@@ -332,7 +378,7 @@ impl Network for NetHandle {
             return Ok(Bytes::copy_from_slice(&version.to_le_bytes()));
         }
         let exchange = async {
-            self.dial(to).await;
+            self.dial(to, body.len()).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -354,7 +400,9 @@ impl Network for NetHandle {
                 async move { handler.call(&from, method, body).await }
             })
             .await;
-            self.transmit(&to.name, &self.name).await;
+            let response = answer.iter().flatten().next();
+            self.transmit(&to.name, &self.name, response.map_or(0, Bytes::len))
+                .await;
             // Either side may have crashed during the call.
             self.net.handler(self, to)?;
             match answer {
@@ -393,7 +441,7 @@ impl Network for NetHandle {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.dial(to).await;
+            self.dial(to, body.len()).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -422,7 +470,7 @@ impl Network for NetHandle {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.dial(to).await;
+            self.dial(to, 0).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -517,6 +565,29 @@ mod tests {
             net.heal();
             assert!(call().await.is_ok(), "row {row}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_limited_link_delays_a_large_call_and_lets_a_small_one_pass() {
+        let net = SimNet::new(SimRng::new(1, 1));
+        net.attach("b").serve(Arc::new(Echo::default()));
+        net.limit_bandwidth("b", 1 << 20);
+        let peer = Peer {
+            id: 2,
+            name: "b".into(),
+            address: "b:6443".into(),
+        };
+        let handle = net.attach("a");
+        let echo_s = async |bytes| {
+            let started = tokio::time::Instant::now();
+            let call = handle.call(&peer, "echo", vec![0; bytes].into(), Duration::MAX);
+            call.await.unwrap();
+            started.elapsed().as_secs()
+        };
+
+        assert_eq!(tokio::join!(echo_s(1 << 20), echo_s(100)), (16, 0));
+        net.lift_bandwidth_limits();
+        assert_eq!(echo_s(1 << 20).await, 0);
     }
 
     #[tokio::test(start_paused = true)]

@@ -66,6 +66,7 @@ fault_counts! {
     all_disks_filled: "fillings of all disks",
     all_clocks_wrong: "jumps of all clocks",
     lasting_faults: "lasting faults",
+    dispensable_stopped: "dispensable servers stopped",
     /// Crashes of the leader, and partitions that cut it off.
     leader_losses: "leader losses",
     members_added: "members added",

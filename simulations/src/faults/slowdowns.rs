@@ -12,6 +12,7 @@ const BEGIN_PPM: u64 = 4_000;
 const DURATION_MS: (u64, u64) = (3_000, 20_000);
 const WRITE_LATENCY_MS: (u64, u64) = (100, 900);
 const ROUND_TRIP_MS: (u64, u64) = (40, 250);
+const CONGESTED_BITS_PER_S: u64 = 2_000_000;
 
 pub(super) struct Slowdowns {
     rng: SimRng,
@@ -36,6 +37,7 @@ impl Slowdowns {
         tracing::info!("disks and network are back to normal speed");
         self.ends_at = None;
         cluster.net.set_round_trip(Duration::ZERO);
+        cluster.net.lift_bandwidth_limits();
         for server in &cluster.servers {
             server.runtime.set_disk_latency(Duration::ZERO);
         }
@@ -47,6 +49,9 @@ impl Slowdowns {
             let round_trip = self.draw(ROUND_TRIP_MS);
             tracing::info!(?round_trip, "the network is congested");
             cluster.net.set_round_trip(round_trip);
+            for name in cluster.names() {
+                cluster.net.limit_bandwidth(&name, CONGESTED_BITS_PER_S);
+            }
             counts.congestions += 1;
         } else {
             tracing::info!("all disks stall");

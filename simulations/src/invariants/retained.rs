@@ -24,8 +24,6 @@ const COUNTED_STOP: Duration = Duration::from_secs(600);
 pub struct Retained {
     /// The servers' `--history-retention`, which replaces the policy's `all` if it is given.
     flag: Retain,
-    /// The horizon that the flag has set.
-    pub pruned_by_flag: u64,
     policy: RetentionPolicy,
     holds: BTreeMap<Text, u64>,
     /// For the first revision of each event, the index of its entry.
@@ -48,7 +46,6 @@ impl Retained {
     pub fn new(flag: Retain) -> Self {
         Self {
             flag,
-            pruned_by_flag: 0,
             policy: RetentionPolicy::default(),
             holds: BTreeMap::new(),
             indexes: BTreeMap::new(),
@@ -85,9 +82,6 @@ impl Retained {
                 };
                 match self.check("all resources", horizons.all, envelope, all) {
                     Err(_) if self.size_allows(horizons.all) => self.prunings_by_size += 1,
-                    Ok(()) if self.flag != Retain::Forever => {
-                        self.pruned_by_flag = self.pruned_by_flag.max(horizons.all);
-                    }
                     result => result?,
                 }
                 for (resource, horizon) in &horizons.resources {

@@ -1,19 +1,13 @@
 //! Every moment within the archive's retention, or under a hold, can be recovered. Ages are measured in true time.
-//!
-//! `--history-retention` does not wait for the archive. Where it pruned events that the archive had not received, the archive has a gap up
-//! to its next base.
 
-use std::ops::RangeInclusive;
-use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{Archive, ArchiveError, Chains, Moment, branches};
+use archive::{Archive, Chains, Moment, branches};
 use futures::TryStreamExt;
 use object_store::ObjectStore;
 use object_store::memory::InMemory;
 use tokio::time::Instant;
 
-use super::URL;
 use super::proved::recover_at;
 use crate::FaultCounts;
 use crate::cluster::SimCluster;
@@ -30,25 +24,10 @@ pub(super) struct Kept {
     expired: u64,
     /// The earliest hold, and since when it is known.
     hold: Option<(u64, Instant)>,
-    pruned_by_flag: u64,
-    /// The revisions that the flag pruned before the archive had them. Only there may a gap begin.
-    unarchived: Vec<RangeInclusive<u64>>,
 }
 
 fn violation(detail: impl ToString) -> Violation {
     Violation::new("every retained moment can be recovered", detail.to_string())
-}
-
-/// The files of every branch, oldest branch first.
-async fn scan(archive: &Archive) -> Result<Vec<(Archive, Chains)>, ArchiveError> {
-    let mut scans = Vec::new();
-    for id in archive.clusters().await? {
-        for branch in branches::all(archive, id).await? {
-            let chains = Chains::of(&branch, id).await?;
-            scans.push((branch, chains));
-        }
-    }
-    Ok(scans)
 }
 
 impl Kept {
@@ -57,31 +36,7 @@ impl Kept {
             retention_s,
             expired: 0,
             hold: None,
-            pruned_by_flag: 0,
-            unarchived: Vec::new(),
         }
-    }
-
-    /// Notes what the flag has pruned beyond the archive's end. Call it in each step.
-    pub async fn note_pruning(
-        &mut self,
-        files: &InMemory,
-        retained: &Retained,
-    ) -> Result<(), Violation> {
-        if retained.pruned_by_flag == self.pruned_by_flag {
-            return Ok(());
-        }
-        self.pruned_by_flag = retained.pruned_by_flag;
-        let archive = Archive::in_store(URL, Arc::new(files.fork()));
-        let scans = match scan(&archive).await {
-            // Nothing but the owner's claim has been written.
-            Err(ArchiveError::Refused(_)) => Vec::new(),
-            scans => scans.map_err(violation)?,
-        };
-        let archived = scans.iter().map(|(_, chains)| chains.highest).max();
-        let first_missing = archived.unwrap_or(0) + 1;
-        self.unarchived.push(first_missing..=self.pruned_by_flag);
-        Ok(())
     }
 
     /// Judges a new mark of an expiry. Call it in each step.
@@ -128,7 +83,13 @@ impl Kept {
         proved: u64,
         rng: &SimRng,
     ) -> Result<(), Violation> {
-        let scans = scan(archive).await.map_err(violation)?;
+        let mut scans = Vec::new();
+        for id in archive.clusters().await.map_err(violation)? {
+            for branch in branches::all(archive, id).await.map_err(violation)? {
+                let chains = Chains::of(&branch, id).await.map_err(violation)?;
+                scans.push((branch, chains));
+            }
+        }
         // `check_expiry` judges a mark that it has not seen yet.
         let marks = scans.iter().map(|(_, chains)| chains.expired);
         let oldest = marks.max().unwrap_or(0).max(1);
@@ -141,26 +102,16 @@ impl Kept {
                 .map(|(branch, _)| branch)
                 .ok_or_else(|| violation(missing()))
         };
-        let mut in_gap = false;
-        for revision in oldest..=proved {
-            let begins_gap = || self.unarchived.iter().any(|it| it.contains(&revision));
-            in_gap = match branch_with(revision) {
-                Ok(_) => false,
-                Err(_) if in_gap || begins_gap() => true,
-                Err(missing) => return Err(missing),
-            };
-        }
+        (oldest..=proved).try_for_each(|revision| branch_with(revision).map(drop))?;
         let held = self
             .hold
             .map_or(oldest, |(revision, _)| revision.clamp(oldest, proved));
-        let drawn = rng.one_of(&[oldest, held, rng.between(oldest, proved)]);
-        let after_gap = (drawn..proved).find(|revision| branch_with(*revision).is_ok());
-        let revision = after_gap.unwrap_or(proved);
+        let revision = rng.one_of(&[oldest, held, rng.between(oldest, proved)]);
         let spare = cluster.spare_machine(rng.below(u64::MAX), "spare");
         match recover_at(
             cluster,
             branch_with(revision)?,
-            revision,
+            revision.to_string(),
             &spare.servers[0],
             rng,
         )

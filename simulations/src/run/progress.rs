@@ -72,8 +72,6 @@ impl Simulation {
         if writes && let Some(reason) = converged::unsettled(&views) {
             return Some(reason);
         }
-        let (frontends, net) = (&self.cluster.frontends, &self.cluster.net);
-        let path = config_map_path("");
         // A follower that needs a snapshot cannot catch up without space for it, and must refuse reads. A majority must serve them.
         let mut may_lag = if writes { 0 } else { (spared.len() - 1) / 2 };
         for (_, server) in spared {
@@ -92,23 +90,8 @@ impl Simulation {
                 continue;
             }
             let lacks_snapshot = refusal.is_some_and(|why| why.starts_with("a snapshot"));
-            let name = format!("progress-{}", self.started.elapsed().as_micros());
-            let object = writes.then(|| config_map(&name, ""));
-            let method = if writes { Method::POST } else { Method::GET };
             let server = &server.name;
-            let request = call(
-                frontends,
-                net,
-                "prober",
-                server,
-                method,
-                &path,
-                object.as_ref(),
-            );
-            match timeout(ANSWER_TIMEOUT, request)
-                .await
-                .unwrap_or(Answer::Unknown)
-            {
+            match self.probe(server, writes).await {
                 Answer::Done(_) => {}
                 Answer::Refused(StatusCode::SERVICE_UNAVAILABLE, _)
                     if lacks_snapshot && may_lag > 0 =>
@@ -119,5 +102,27 @@ impl Simulation {
             }
         }
         None
+    }
+
+    /// Creates a ConfigMap through a server, or lists them.
+    pub(super) async fn probe(&self, server: &str, writes: bool) -> Answer {
+        let name = format!("progress-{}", self.started.elapsed().as_micros());
+        let object = writes.then(|| config_map(&name, ""));
+        let method = if writes { Method::POST } else { Method::GET };
+        let (frontends, net) = (&self.cluster.frontends, &self.cluster.net);
+        let path = config_map_path("");
+
+        let request = call(
+            frontends,
+            net,
+            "prober",
+            server,
+            method,
+            &path,
+            object.as_ref(),
+        );
+        timeout(ANSWER_TIMEOUT, request)
+            .await
+            .unwrap_or(Answer::Unknown)
     }
 }

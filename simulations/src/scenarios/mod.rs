@@ -1,6 +1,7 @@
 //! Scripted scenarios, one per file, for cases that random faults would not produce or not isolate.
 
 mod archive_cost;
+mod can_lose;
 mod clock_jumps;
 mod commits;
 mod devices;
@@ -25,6 +26,7 @@ mod renewals;
 mod repeated_proposal;
 mod retention;
 mod slow_disk;
+mod slow_link;
 mod starts;
 mod superseded_session;
 mod undo;

@@ -1,5 +1,6 @@
 //! The steps of a run. Each begins or ends a fault, and leaves the others as they are, so that faults overlap.
 
+pub mod lasting;
 mod rollback;
 
 use crate::members;

@@ -11,6 +11,9 @@ const RESTORES: &str = "a remedy restores service";
 const START_THE_OTHERS: &str = "start the other servers";
 const REMOVE: &str = "reckon member remove ";
 const RECOVER: &str = "--recover-from-disk";
+/// A refusal has the names of the failed members between these two.
+const RESTART: &str = "; restart ";
+const REMOVE_FAILED_FIRST: &str = " first, or remove failed members before healthy ones";
 
 /// The fields are indexes of machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +48,15 @@ pub fn printed(history: &History, survey: &Survey) -> Result<Vec<Remedy>, Violat
     if survey.servers.iter().any(is_other_cluster) {
         return Ok(Vec::new());
     }
+    // A removal that was accepted earlier may be waiting for this one, and then ends that server.
+    let mut staying = survey
+        .servers
+        .iter()
+        .filter(|it| it.serves() && !survey.leaving.contains(&it.id));
+    let through = match survey.leaving.contains(&serving.id) {
+        true => staying.next().unwrap_or(serving),
+        false => serving,
+    };
     let rebuild = |server: &Server| {
         if !survey.servers.iter().any(|it| advises_removal(it, server)) {
             let name = &server.name;
@@ -55,16 +67,23 @@ pub fn printed(history: &History, survey: &Survey) -> Result<Vec<Remedy>, Violat
         }
         Ok(Remedy::Rebuild {
             machine: server.machine,
-            through: serving.machine,
+            through: through.machine,
         })
     };
-    // A fenced server of the serving history still votes. Its removal is refused, with the advice to remove the failed members first.
-    let mut left_out = Vec::from_iter(survey.left_out(serving));
-    let has_diverged = |it: &&Server| history.have_diverged(it.point, serving.point);
-    if left_out.iter().any(has_diverged) {
-        left_out.retain(has_diverged);
-    }
-    left_out.into_iter().map(rebuild).collect()
+    survey.left_out(serving).map(rebuild).collect()
+}
+
+/// The rebuild that a refused removal advises to do first: that of a member which it names as failed.
+pub fn advised_first(refusal: &str, survey: &Survey, printed: &[Remedy]) -> Option<Remedy> {
+    let (_, advice) = refusal.split_once(RESTART)?;
+    let (names, _) = advice.split_once(REMOVE_FAILED_FIRST)?;
+    let is_named = |server: &&Server| names.split(" and ").any(|name| name == server.name);
+    let rebuilds = |server: &Server| {
+        let mut printed = printed.iter().copied();
+        printed
+            .find(|it| matches!(it, Remedy::Rebuild { machine, .. } if *machine == server.machine))
+    };
+    survey.servers.iter().filter(is_named).find_map(rebuilds)
 }
 
 /// Where a majority was removed and retired, a recovery needs no advice from a server, because the status command gives it.
@@ -169,6 +188,28 @@ mod tests {
             printed(&history, &of_three(&[new; 3]).with_serving(3)),
             Ok(Vec::new())
         );
+    }
+
+    #[test]
+    fn a_refusal_names_the_rebuild_to_do_first() {
+        let survey = of_three(&[forked().base; 3]);
+        let printed = [1, 2].map(|machine| Remedy::Rebuild {
+            machine,
+            through: 0,
+        });
+        let refusal = |names| format!("writes would stop{RESTART}{names}{REMOVE_FAILED_FIRST}");
+        for (refusal, expected) in [
+            (refusal("server-3"), Some(printed[1])),
+            (refusal("server-1 and server-2"), Some(printed[0])),
+            (refusal("server-1"), None),
+            ("server-3 is the only voter".to_owned(), None),
+        ] {
+            assert_eq!(
+                advised_first(&refusal, &survey, &printed),
+                expected,
+                "{refusal}"
+            );
+        }
     }
 
     #[test]
