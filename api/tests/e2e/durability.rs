@@ -3,7 +3,9 @@
 mod addresses;
 mod archive;
 mod bucket;
+mod clock_jump;
 mod controllers;
+mod full_follower;
 mod lab;
 mod object_stores;
 mod oracle;
@@ -13,4 +15,5 @@ mod replaced_server;
 mod rollback;
 mod second_cluster;
 mod size_bound;
+mod slow_link;
 mod third_returns;

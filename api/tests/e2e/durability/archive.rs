@@ -117,6 +117,7 @@ fn full_a_moment_before_a_gap_keeps_later_revocations_shreds_and_keys() {
     lab.flags = ARCHIVE.to_owned();
     lab.start(1);
     lab.proved(1);
+    lab.eventually("reckon status", "the archive lacks revisions ");
     lab.sh("reckon certificate revoke user/former; kubectl delete secret leaked; reckon shred secret/leaked");
     lab.sh("reckon secrets new-key s1/data/pki/secrets.key; reckon secrets rotate; reckon recovery-key replace new.key; mv new.key recovery.key; sleep 3");
     lab.proved(1);
@@ -138,14 +139,14 @@ fn full_a_directory_on_each_servers_own_disk_is_not_recoverable() {
     lab.sh("mkdir archive s{1,2,3}/archive");
     lab.prelude = "[ ! -d $HOSTNAME/archive ] || mount --bind $HOSTNAME/archive archive".to_owned();
     let lab = lab.form(3);
-    for machine in [1, 2] {
+    for (machine, reason) in [
+        (1, "is not the same place"),
+        (2, "no longer has this cluster's archive"),
+    ] {
         lab.lead(machine);
         lab.write(machine, &format!("set-{machine}"), 5);
         lab.wait_for_status(machine, "the verdict", |it| {
-            it["archive"]["files"] != 0
-                && it["recovery"]["reason"]
-                    .to_string()
-                    .contains("is not the same place")
+            it["recovery"]["reason"].to_string().contains(reason)
         });
     }
     lab.refused(
@@ -182,4 +183,56 @@ fn full_a_restart_does_not_create_the_unmounted_directory_of_a_moved_archive() {
     lab.start(1);
     lab.eventually("reckon status", "no longer exists");
     lab.sh("test ! -e moved");
+}
+
+#[test]
+#[ignore = "long"]
+fn full_an_empty_mount_point_is_left_alone_and_the_retention_flag_waits() {
+    let lab = Lab::new(1, "--archive $URL --history-retention 100").form(1);
+    let archived = lab.proved(1);
+    lab.stop(1);
+    lab.sh("mv archive disk; mkdir archive");
+    lab.start(1);
+    lab.eventually("reckon status", "no longer has this cluster's archive");
+
+    lab.write(1, "early", 10);
+    let moment = lab.status(1)["revision"].as_u64().unwrap();
+    lab.write(1, "late", 300);
+    // Pruning has a pass every 10 s, and the archive an attempt every 5 s.
+    let failures = lab.status(1)["archive"]["failures"].as_u64().unwrap();
+    let status = lab.wait_for_status(1, "more attempts", |it| {
+        it["archive"]["failures"].as_u64() > Some(failures + 4)
+    });
+    assert!(status["horizon"].as_u64() <= Some(archived), "{status}");
+    lab.says("reckon status", "The cluster is not recoverable");
+
+    lab.sh("rmdir archive; mv disk archive");
+    lab.proved(1);
+    lab.sh(&format!("reckon recover $BACKUP --dry-run --at {moment}"));
+    lab.wait_for_status(1, "the pruning", |it| it["horizon"].as_u64() > Some(moment));
+    assert!(!lab.sh("reckon status").contains("the archive lacks"));
+}
+
+#[test]
+#[ignore = "long"]
+fn full_archiving_resumes_after_the_command_that_the_status_prints() {
+    let lab = Lab::new(1, ARCHIVE).form(1);
+    lab.proved(1);
+    lab.stop(1);
+    lab.sh("rm -r archive/*");
+    lab.start(1);
+    let status = lab.wait_for_status(1, "the advice", |it| {
+        it["recovery"]["reason"]
+            .to_string()
+            .contains("backup create")
+    });
+
+    let reason = status["recovery"]["reason"].as_str().unwrap();
+    let command = reason
+        .split('\'')
+        .find(|it| it.starts_with("reckon backup create"));
+    lab.sh(command.unwrap());
+    lab.write(1, "afterwards", 1);
+    lab.proved(1);
+    lab.sh("reckon backup verify $BACKUP");
 }

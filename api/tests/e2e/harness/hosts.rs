@@ -219,6 +219,15 @@ impl Host {
         fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default()
     }
 
+    /// Limits what this host receives, behind a queue of 100 ms.
+    pub fn limit_bandwidth(&self, mbit_per_s: u32) {
+        let port = self.port();
+        let arguments = format!(
+            "qdisc replace dev {port} root tbf rate {mbit_per_s}mbit burst 64k latency 100ms"
+        );
+        succeed(Command::new("tc").args(arguments.split(' ')), "");
+    }
+
     fn daemons(&self) -> MutexGuard<'_, BTreeMap<String, Daemon>> {
         let locked = self.daemons.lock();
         locked.unwrap_or_else(|poisoned| poisoned.into_inner())
