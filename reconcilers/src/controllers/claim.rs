@@ -6,11 +6,9 @@ use super::selector_index;
 use crate::runtime::Draft;
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{controller_reference, expect, unchanged, update};
-use crate::world::{CachedObject, Delta, Index, TypedView, World, resource};
+use crate::world::{CachedObject, Delta, Index, TypedView, World};
 use eventstore::{Expected, Intent, Key, Text};
-use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::json::ensure_map;
 use types::selector::{LabelSelector, Operator};
@@ -124,24 +122,11 @@ fn is_orphan(cached: &CachedObject) -> bool {
     cached.meta.controller().is_none() && !matches!(cached.view, TypedView::Unreadable(_))
 }
 
-/// Decodes only `spec.selector`, which every workload kind has in the same place.
 fn selector_of(owner: &CachedObject) -> Option<LabelSelector> {
-    #[derive(Deserialize)]
-    struct Workload<S> {
-        spec: Spec<S>,
+    if matches!(owner.view, TypedView::Unreadable(_)) {
+        return None;
     }
-    #[derive(Deserialize)]
-    struct Spec<S> {
-        selector: S,
-    }
-    if owner.object.key.resource == resource::REPLICATION_CONTROLLERS {
-        let workload: Workload<BTreeMap<Text, Text>> =
-            owner.decode(|json| serde_json::from_slice(json)).ok()?;
-        return Some(LabelSelector::from_labels(workload.spec.selector));
-    }
-    let workload: Workload<LabelSelector> =
-        owner.decode(|json| serde_json::from_slice(json)).ok()?;
-    Some(workload.spec.selector)
+    LabelSelector::of_workload(&owner.object.key.resource, &owner.object.bytes).ok()
 }
 
 /// None for an empty selector, which adopts nothing.

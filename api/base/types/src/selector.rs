@@ -104,6 +104,25 @@ impl LabelSelector {
         Self::of(requirements.collect())
     }
 
+    /// Decodes only `spec.selector` of a stored workload. That of a ReplicationController is a plain map.
+    pub fn of_workload(resource: &str, json: &[u8]) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        struct Workload<S> {
+            spec: Spec<S>,
+        }
+        #[derive(Deserialize)]
+        struct Spec<S> {
+            selector: S,
+        }
+
+        if resource == "replicationcontrollers" {
+            let workload: Workload<BTreeMap<Text, Text>> = serde_json::from_slice(json)?;
+            return Ok(Self::from_labels(workload.spec.selector));
+        }
+        let workload: Workload<Self> = serde_json::from_slice(json)?;
+        Ok(workload.spec.selector)
+    }
+
     fn of(mut requirements: Vec<Requirement>) -> Self {
         requirements.sort_by(|a, b| a.key.cmp(&b.key));
         requirements.shrink_to_fit();

@@ -4,6 +4,7 @@
 //! policies and webhooks of `dynamic`.
 
 pub mod actors;
+mod controller;
 pub mod dynamic;
 #[cfg(test)]
 pub(crate) mod fake_requester;

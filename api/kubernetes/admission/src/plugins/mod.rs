@@ -5,6 +5,7 @@
 
 mod claim_resize;
 mod claim_status_access;
+mod controller_selector;
 mod custom_definition;
 mod default_class;
 mod default_toleration_seconds;
@@ -77,6 +78,7 @@ impl Chain {
             Arc::new(claim_status_access::ClaimStatusAccess),
             Arc::new(param_access::ParamAccess),
             Arc::new(pod_topology_labels::PodTopologyLabels),
+            Arc::new(controller_selector::ControllerSelector),
             Arc::new(pod_resize::PodResize),
             Arc::new(scheduler_configuration::SchedulerConfiguration),
             Arc::new(node_port_range::NodePortRangeSetting),

@@ -11,6 +11,7 @@ mod pod_security;
 mod quotas;
 mod replicas;
 mod requests;
+mod selectors;
 mod status_and_param_rights;
 
 use super::*;

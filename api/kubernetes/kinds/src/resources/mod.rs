@@ -37,6 +37,8 @@ pub mod sample;
 pub mod scale;
 pub mod scheduling;
 pub mod selector;
+#[cfg(test)]
+mod selector_tests;
 pub mod status;
 pub mod storage;
 pub mod storagemigration;

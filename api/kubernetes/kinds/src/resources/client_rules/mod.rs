@@ -10,12 +10,14 @@ mod windows;
 
 use super::checks::Findings;
 use super::core::persistentvolume::source::validate_names_in;
+use super::core::pod::validation;
 use super::core::pod::workload::template_path;
+use super::metadata::validate_labels;
 use crate::kind::Kind;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::error::FieldError;
-use types::json::{items, text};
+use types::json::{entries, items, text};
 use types::names;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -29,6 +31,9 @@ pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     match &*resource {
         "services" => of_service(&object["spec"], &mut found),
+        "replicationcontrollers" => {
+            validate_labels(&object["spec"]["selector"], "spec.selector", &mut found)
+        }
         "discovery.k8s.io/endpointslices" => hints(object, &mut found),
         "persistentvolumes" => validate_names_in(&object["spec"], "spec", &mut found),
         _ => {}
@@ -124,6 +129,17 @@ fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
         }
     }
     app_armor(spec, path, found);
+    overhead(&spec["overhead"], &format!("{path}.overhead"), found);
+}
+
+/// Admission holds a pod's overhead to that of its RuntimeClass, but does not see a template's.
+fn overhead(amounts: &Value, path: &str, found: &mut Findings) {
+    validation::resources(&json!({"limits": amounts}), path, found);
+
+    let has_huge_pages = entries(amounts).any(|(name, _)| name.starts_with("hugepages-"));
+    if has_huge_pages && amounts["cpu"].is_null() && amounts["memory"].is_null() {
+        found.forbidden(path, "HugePages require cpu or memory");
+    }
 }
 
 fn app_armor(holder: &Value, path: &str, found: &mut Findings) {
@@ -189,7 +205,6 @@ mod tests {
     use super::*;
     use crate::kind::Context;
     use crate::resources::{recorded, strategy};
-    use serde_json::json;
 
     #[test]
     #[rustfmt::skip]
@@ -203,6 +218,9 @@ mod tests {
             ("pods", "{resourceClaims: [{name: gpu, resourceClaimName: a}], containers: [{resources: {claims: [{name: gpu, request: a}, {name: gpu, request: b}]}}]}", ""),
             ("pods", "{resourceClaims: [{name: gpu, resourceClaimName: a}], containers: [{resources: {claims: [{name: gpu, request: a}, {name: gpu}]}}]}", "spec.containers[0].resources.claims[1]"),
             ("pods", "{containers: [{securityContext: {windowsOptions: {hostProcess: true}}}]}", "spec.hostNetwork"),
+            ("deployments", "{template: {spec: {overhead: {cpu: '1', hugepages-2Mi: 2Mi, example.com/a: '1'}}}}", ""),
+            ("deployments", "{template: {spec: {overhead: {cpus: '1', memory: '-1'}}}}", "spec.template.spec.overhead.limits[cpus] spec.template.spec.overhead.limits[memory]"),
+            ("deployments", "{template: {spec: {overhead: {hugepages-2Mi: 2Mi}}}}", "spec.template.spec.overhead"),
             ("pods", "{resourceClaims: [{name: gpu}]}", "spec.resourceClaims[0]"),
             ("pods", "{volumes: [{name: a, cinder: {volumeID: a, secretRef: {name: a}}}]}", ""),
             ("pods", "{volumes: [{name: a, awsElasticBlockStore: {partition: -1}}]}", "spec.volumes[0].awsElasticBlockStore.volumeID spec.volumes[0].awsElasticBlockStore.partition"),

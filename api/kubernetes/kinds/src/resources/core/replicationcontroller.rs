@@ -141,6 +141,10 @@ mod tests {
         );
         cases.check_creates(&[
             (
+                r#"{"spec": {"template": {"spec": {"volumes": [{"name": "a", "image": {}}]}}}}"#,
+                &[],
+            ),
+            (
                 r#"{"spec": {"template": null}}"#,
                 &["spec.selector: Required", "spec.template: Required"],
             ),

@@ -83,7 +83,9 @@ pub fn validate_selector(selector: &Value, of: &str, found: &mut Findings) {
     }
 }
 
-/// The selector must match the labels of `spec.template`. A malformed selector is reported elsewhere.
+/// The selector must match the labels of `spec.template`.
+///
+/// As in Kubernetes, a malformed selector gets only its own error. `selector_tests` requires every kind to have that check.
 pub fn validate_selects(selector: &Value, template: &Value, found: &mut Findings) {
     let labels = &template["metadata"]["labels"];
     if LabelSelector::from_object(Some(selector)).is_ok_and(|selector| !selector.matches(labels)) {

@@ -74,7 +74,7 @@ pub fn template(template: &Value, path: &str) -> Vec<FieldError> {
 }
 
 fn spec(spec: &Value, path: &str, is_pod: bool, found: &mut Findings) {
-    let volumes = volume::volumes(&spec["volumes"], &format!("{path}.volumes"), found);
+    let volumes = volume::volumes(&spec["volumes"], &format!("{path}.volumes"), is_pod, found);
     container::containers(spec, path, is_pod, &volumes, found);
     found.one_of(
         format!("{path}.restartPolicy"),

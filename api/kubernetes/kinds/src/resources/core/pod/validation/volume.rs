@@ -62,7 +62,12 @@ const SOURCES: &[&str] = &[
 ];
 
 /// Checks them all, and returns the valid ones by name.
-pub fn volumes(volumes: &Value, path: &str, found: &mut Findings) -> Map<String, Value> {
+pub fn volumes(
+    volumes: &Value,
+    path: &str,
+    is_pod: bool,
+    found: &mut Findings,
+) -> Map<String, Value> {
     let mut by_name = Map::new();
     for (index, volume) in items(volumes).iter().enumerate() {
         let at = format!("{path}[{index}]");
@@ -76,7 +81,7 @@ pub fn volumes(volumes: &Value, path: &str, found: &mut Findings) -> Map<String,
                 }
             }
         }
-        source(volume, &at, found);
+        source(volume, &at, is_pod, found);
         if found.0.len() == before {
             by_name.insert(text(&volume["name"]).to_owned(), volume.clone());
         }
@@ -84,7 +89,7 @@ pub fn volumes(volumes: &Value, path: &str, found: &mut Findings) -> Map<String,
     by_name
 }
 
-fn source(volume: &Value, path: &str, found: &mut Findings) {
+fn source(volume: &Value, path: &str, is_pod: bool, found: &mut Findings) {
     let mut count = 0;
     for key in SOURCES.iter().filter(|key| !volume[**key].is_null()) {
         let (source, at) = (&volume[*key], format!("{path}.{key}"));
@@ -121,7 +126,8 @@ fn source(volume: &Value, path: &str, found: &mut Findings) {
                 }
             }
             "csi" => require(source, "driver", &at, found),
-            "image" => require(source, "reference", &at, found),
+            // A template may leave the reference to a webhook.
+            "image" if is_pod => require(source, "reference", &at, found),
             "ephemeral" if source["volumeClaimTemplate"].is_null() => {
                 found.required(format!("{at}.volumeClaimTemplate"), "");
             }
