@@ -21,7 +21,7 @@ impl Rollout<'_> {
             if budget.is_used_up() {
                 break;
             }
-            if let Some(write) = version::write(version, self.budget) {
+            if let Some(write) = version::write(&self, version) {
                 budget.admits(write.1.object().map_or(0, encoding::weight::of));
                 expectations.push(
                     version

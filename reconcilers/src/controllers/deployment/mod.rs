@@ -211,6 +211,12 @@ impl<'a> Rollout<'a> {
             })
     }
 
+    /// Whether each decision divides the replicas and the surge among several ReplicaSets.
+    fn shares_while_paused(&self) -> bool {
+        let with_pods = self.all().filter(|version| version.size > 0);
+        self.paused() && sizes::is_rolling(self.spec) && with_pods.count() > 1
+    }
+
     fn scale(&mut self) {
         let rolling = sizes::is_rolling(self.spec);
         let mut sets: Vec<sizes::Sized> = self.all().map(version::sized).collect();

@@ -3,7 +3,7 @@
 use super::template::{HASH_LABEL, Template};
 use super::written::Written;
 use super::{Rollout, annotate, status};
-use crate::controllers::deployment::sizes::{Budget, Counts, Sized};
+use crate::controllers::deployment::sizes::{Counts, Sized};
 use crate::runtime::change::{Write, controller_reference};
 use crate::world::{CachedObject, TypedView, World, resource};
 use eventstore::{Key, Time};
@@ -292,10 +292,15 @@ fn describe(version: &mut Version, owner: &CachedObject, next: i64) {
 }
 
 /// The write that brings a version to its new size and annotations; None when it is so already.
-pub fn write(version: &Version, budget: Budget) -> Option<Write> {
+pub fn write(rollout: &Rollout, version: &Version) -> Option<Write> {
+    let budget = rollout.budget;
     let mut written = version.written.clone();
-    // The numbers that a later proportional scaling goes by; an empty version that stays empty keeps its old ones.
-    if version.resized() || version.size > 0 || version.current {
+
+    // A later proportional scaling divides by these numbers, so a new `maxSurge` alone must not change them.
+    let is_in_use = version.size > 0 || version.current;
+    let is_sized_anew =
+        written.number(DESIRED) != Some(budget.replicas) || rollout.shares_while_paused();
+    if version.resized() || (is_in_use && is_sized_anew) {
         written.annotate(DESIRED, &budget.replicas.to_string());
         let most = budget.replicas + budget.max_surge;
         written.annotate(MAX, &most.to_string());

@@ -7,9 +7,9 @@ use crate::runtime::Draft;
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{absent, controller_reference, create, expect, unchanged, update};
 use crate::runtime::events::record_event_once;
-use crate::world::{CachedObject, Delta, Owner};
+use crate::world::{CachedObject, Delta, Owner, resource};
 use encoding::weight;
-use eventstore::{Expected, Key};
+use eventstore::{Expected, Intent, Key};
 use serde_json::{Value, json};
 use types::events::{EventSpec, Severity};
 use types::json::{ensure_list, ensure_map, entries, items, text};
@@ -163,6 +163,41 @@ impl<'a> Plan<'a> {
             }
         }
         true
+    }
+
+    /// Under `whenDeleted: Retain`, the drafts that take the set's reference from the claims that have no pod, as after a scale-down.
+    pub(super) fn release_claims_without_pods(&self) -> impl Iterator<Item = Draft> {
+        let set = self.set;
+        let claims = self
+            .world
+            .controlled(set.object.uid(), resource::PERSISTENT_VOLUME_CLAIMS);
+        let retained = claims.filter(|claim| self.is_retained_without_pod(claim));
+        retained.map(move |claim| {
+            let owners = claim.meta.owners.iter();
+            let own = Vec::from_iter(owners.filter(|it| it.uid == Some(set.object.uid())));
+            Draft {
+                intent: Intent::Reconcile {
+                    what: format!("retain claim {}", claim.object.key.name).into(),
+                },
+                expectations: vec![unchanged(claim), unchanged(set)],
+                writes: vec![update(claim, with_owner(claim, &own, None))],
+            }
+        })
+    }
+
+    fn is_retained_without_pod(&self, claim: &CachedObject) -> bool {
+        if self.deletes_claims("whenDeleted") || claim.object.is_terminating() {
+            return false;
+        }
+        let Some(ordinal) = identity::ordinal_of_claim(claim) else {
+            return false;
+        };
+        if self.pods.contains_key(&ordinal) || self.deleted.contains(&ordinal) {
+            return false;
+        }
+
+        let from_templates = self.claims_of(&identity::pod_key(self.set, ordinal));
+        from_templates.iter().any(|it| it.key == claim.object.key)
     }
 
     fn report_conflict(&self, claim: &Key, draft: &mut Draft) {

@@ -24,6 +24,11 @@ pub fn ordinal(set: &CachedObject, pod: &CachedObject) -> Option<i64> {
     (parent == set.object.key.name).then_some(ordinal)
 }
 
+/// The number at the end of a claim's name.
+pub fn ordinal_of_claim(claim: &CachedObject) -> Option<i64> {
+    split(&claim.object.key.name).map(|(_, ordinal)| ordinal)
+}
+
 /// The set whose name a pod has.
 pub fn set_of_pod(delta: &Delta, world: &World) -> Vec<Key> {
     let parent = split(&delta.key.name).map(|(parent, _)| parent);

@@ -95,13 +95,14 @@ impl Plan<'_> {
         }
     }
 
-    /// Restores the identity labels and the claims of the pods that this decision leaves alone.
+    /// Restores the identity labels and the claims of the pods that this decision leaves alone, and the claims that have no pod.
     pub(super) fn repair(&mut self) {
         let pods = self
             .pods
             .iter()
             .filter(|(at, _)| !self.deleted.contains(at));
         let drafts = pods.filter_map(|(ordinal, pod)| self.repair_pod(*ordinal, pod.stored?));
+        let drafts = drafts.chain(self.release_claims_without_pods());
         self.repairs = budget::within(drafts.take(BURST)).collect();
     }
 
