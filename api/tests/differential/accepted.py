@@ -1,4 +1,7 @@
-"""The one table of accepted differences. Only a difference of version, a race or a harmless one may enter it."""
+"""The one table of accepted differences. Only a difference of version, a race or a harmless one may enter it.
+
+A difference that settles by itself or lies in a message's text needs no row, and no row excuses a breach of an invariant.
+"""
 
 import enum
 import json
@@ -8,7 +11,7 @@ from dataclasses import dataclass
 
 from case import Case
 from cluster import Json
-from views import identity
+from views import condition, identity
 
 
 class Why(enum.Enum):
@@ -34,6 +37,11 @@ def has_unavailable_pod(c: Case) -> bool:
     return len(pods) != c.objects("StatefulSet")[0]["spec"]["replicas"] or not all(identity(pod).endswith("available") for pod in pods)
 
 
+def retains_claim_without_pod(c: Case) -> bool:
+    retains = any(it["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] == "Retain" for it in c.objects("StatefulSet"))
+    return retains and any(claim.partition("-")[2] not in c.names("Pod") for claim in c.names("PersistentVolumeClaim"))
+
+
 def took_reserved_volume(c: Case) -> bool:
     bound = [volume for volume in c.objects("PersistentVolume", -1) if volume["status"]["phase"] == "Bound"]
     return any("pv.kubernetes.io/bound-by-controller" not in volume["metadata"].get("annotations", {}) for volume in bound)
@@ -41,6 +49,12 @@ def took_reserved_volume(c: Case) -> bool:
 
 def is_paused_without_history(c: Case) -> bool:
     return any(it["spec"].get("paused") and it["spec"]["revisionHistoryLimit"] == 0 for it in c.objects("Deployment"))
+
+
+def fell_below_minimum_by_scaling(c: Case) -> bool:
+    """Whether the last step scaled the Deployment, and only Kubernetes now lacks its minimum of available pods."""
+    states = [condition(it, "Available").get("status") for side in (0, -1) for it in c.objects("Deployment", side)]
+    return '"replicas"' in c.log[-1] and states == ["False", "True"]
 
 
 def was_adopted(c: Case) -> bool:
@@ -151,18 +165,11 @@ TABLE = [
     ),
     Accepted(
         DEPLOYMENTS,
-        r"Pod<\w+ n Pending terminating>: (\[.*\]) -> ",
-        Why.HARMLESS,
-        "scaling during a rollout creates no pods only to delete them again",
-        r"(Deployment|ReplicaSet)\.status\.terminatingReplicas",
-    ),
-    Accepted(
-        DEPLOYMENTS,
-        r"Pod<\w+ n Pending terminating>: null -> ",
+        r"Pod<\w+ n Running available terminating>: \[",
         Why.RACE,
-        "scaling during a rollout takes the new ReplicaSet down and up again, which Kubernetes' ReplicaSet controller may miss",
-        r"(Deployment|ReplicaSet)\.status\.terminatingReplicas",
-        lambda c: '"replicas"' in c.log[-1],
+        "after scaling during a rollout, Kubernetes counts a pod that it has just deleted as available, and falls below its minimum",
+        r"Deployment\.status|ReplicaSet|Pod<",
+        fell_below_minimum_by_scaling,
     ),
     Accepted(DEPLOYMENTS, r"ReplicaSet\.annotations\.deployment\.kubernetes\.io/(max|desired)-replicas:", Why.HARMLESS, "they are updated sooner"),
     Accepted("statefulset", r"StatefulSet\.(rolling|status\.currentReplicas):", Why.HARMLESS, "an adopting set takes its revision from its lowest pod", when=was_adopted),
@@ -193,8 +200,8 @@ TABLE = [
     Accepted(
         "statefulset",
         r"Pod<\d+ \w+ n (Pending|Running|Running ready) terminating>: null ->",
-        Why.HARMLESS,
-        "with Parallel, an outdated pod that is unavailable is replaced, as in Kubernetes without the gate of maxUnavailable",
+        Why.VERSION,
+        "with Parallel, an outdated pod that is unavailable is replaced whatever maxUnavailable is, as since kubernetes#137666",
         r"StatefulSet\.status|Pod<",
         is_parallel,
     ),
@@ -247,6 +254,14 @@ TABLE = [
         lambda c: any('"claimRef": null' in line for line in c.log),
     ),
     Accepted("statefulset", r"PersistentVolumeClaim\.owners", Why.HARMLESS, "a new retention of claims applies at once", r"PersistentVolumeClaim", has_unavailable_pod),
+    Accepted(
+        "statefulset",
+        r'PersistentVolumeClaim\.owners: \[[^]]*"StatefulSet"[^]]*\] -> null',
+        Why.HARMLESS,
+        "a change to Retain also reaches the claims that have no pod, which Kubernetes deletes with their set",
+        r"PersistentVolumeClaim",
+        retains_claim_without_pod,
+    ),
     Accepted(
         "daemonset",
         r"DaemonSet\.status\.updatedNumberScheduled:",
@@ -317,12 +332,15 @@ TABLE = [
         r"ServiceAccount metadata\.managedFields\.[^:]*: null ->",
     ),
     Accepted("kubectl", r".*last-applied-configuration: .* -> .*annotations\\\":null", Why.HARMLESS, "the annotation keeps a null"),
-    Accepted(REQUESTS, r".* (secrets\.\w+|spec\.configSource|endpoints\.deprecatedTopology): null ->", Why.HARMLESS, "fields without an effect are kept"),
+    Accepted(REQUESTS, r".* (secrets\.\w+|spec\.configSource|spec\.conversion\.webhook|endpoints\.deprecatedTopology): null ->", Why.HARMLESS, "fields without an effect are kept"),
     Accepted(
         REQUESTS, r'.* verdict: "20. " -> "422 (ports\[\d+\]\.port: |spec\.flexVolume: Forbidden)', Why.HARMLESS, "an impossible port or a second source is refused"
     ),
     Accepted(
-        REQUESTS, r'.* verdict: "4.*(Pod Overhead set|dependencies is not|matchLabelExpressions: Duplicate value: \\"\\")', Why.HARMLESS, "an empty value is absent"
+        REQUESTS,
+        r'.* verdict: "4.*(Pod Overhead set|dependencies is not|matchLabelExpressions: Duplicate value: \\"\\"|updates to parameters.* after add /parameters \{\}$)',
+        Why.HARMLESS,
+        "an empty value is absent",
     ),
 ]
 
@@ -331,7 +349,9 @@ TABLE = [
 class Verdict:
     # The differences that the table lacks.
     unaccepted: list[str]
-    ends_case: bool
+    # The reason of a row that was met, and of one that ends the case.
+    accepted_by: str = ""
+    ended_by: str = ""
 
 
 def describe(path: str, theirs: Json, ours: Json) -> str:
@@ -343,11 +363,14 @@ def describe(path: str, theirs: Json, ours: Json) -> str:
 
 def judge(family: str, found: list[str], c: Case | None = None) -> Verdict:
     left = found
-    ends_case = False
+    accepted_by = ""
+    ended_by = ""
     for row in TABLE:
         is_met = family in row.families.split() and any(re.match(row.difference, it) for it in found)
         if is_met and (row.when is None or (c is not None and row.when(c))):
             pattern = "|".join(filter(None, [row.difference, row.consequences]))
             left = [it for it in left if not re.match(pattern, it)]
-            ends_case |= bool(row.consequences)
-    return Verdict(left, ends_case)
+            accepted_by = row.reason
+            if row.consequences:
+                ended_by = row.reason
+    return Verdict(left, accepted_by, ended_by)

@@ -6,7 +6,8 @@ import time
 from collections.abc import Callable, Iterator
 
 from cluster import MERGE, STRATEGIC, VERSION, Cluster, Json, url
-from views import canonical, identity, view, views
+from record import Record, Request, uid
+from views import canonical, identity, messages, view, views
 
 Steps = Iterator[None]  # A generator yields when both sides are to settle and be compared.
 LONG_AGO = "2020-01-01T00:00:00Z"
@@ -36,6 +37,11 @@ def live(pod: Json) -> bool:
 
 def terminating(pod: Json) -> bool:
     return bool(pod["metadata"].get("deletionGracePeriodSeconds"))
+
+
+def can_start(pod: Json) -> bool:
+    """The image `bad` never becomes ready."""
+    return live(pod) and "available" not in identity(pod) and "bad" not in identity(pod)
 
 
 def pod_spec(image: str = "v1", container: Json = None, **fields: Json) -> Json:
@@ -68,8 +74,11 @@ class Case:
         self.random = random.Random(f"{family}{seed}")
         self.log: list[str] = []
         self.answers: list[tuple[str, Json, Json]] = []  # Requests that got different answers.
+        self.wording: dict[str, tuple[str, str]] = {}  # Messages that differ only in their text, by their place.
+        self.record = Record(sides[-1].recorded.setdefault(namespace, []))
         self.made: list[tuple[str, str]] = []
         self.written: dict[tuple[Cluster, str], int] = {}
+        self.ended_by = ""  # Why the generator stopped before its last step.
         self.is_tie: Callable[[], bool] = lambda: False  # Whether the present difference is a free choice.
 
     def one(self, *choices: Json) -> Json:
@@ -88,6 +97,14 @@ class Case:
         found = {kind: views(kind, list(self.sides[side].cache[self.ns, kind].values())) for kind in COMPARED}
         return json.loads(json.dumps(found).replace(self.ns, "NS"))
 
+    def compare_messages(self) -> None:
+        for kind in COMPARED:
+            for objects in zip(self.objects(kind, 0), self.objects(kind, -1)):
+                theirs, ours = map(messages, objects)
+                for key in theirs.keys() & ours.keys():
+                    if theirs[key] != ours[key]:
+                        self.wording[f"{kind} {key}"] = (theirs[key], ours[key])
+
     def behind(self) -> bool:
         """Whether a watch, a controller or a scheduler has visibly not caught up yet."""
 
@@ -104,6 +121,7 @@ class Case:
 
     def send(self, method: str, kind: str, target: str | list[Json], body: Json, content: str = "application/json", sub: str = "") -> bool:
         """`target` is a name, or each side's object. `body` may be a function of the side's index."""
+        stored = self.sides[-1].cache[self.ns, kind].get(target) if isinstance(target, str) else target[-1]
         answers = []
         for i, side in enumerate(self.sides):
             name = target if isinstance(target, str) else target[i]["metadata"]["name"]
@@ -111,12 +129,31 @@ class Case:
             answers.append(side.send(method, url(kind, self.ns, name) + sub, sent, content))
             side.changed[self.ns] = time.monotonic()
             self.written[side, kind] = int(answers[-1][1].get("metadata", {}).get("resourceVersion", 0))
+
+        if method != "DELETE" and all(answer.get("kind") == kind for _, answer in answers):
+            self.record.requests.append(Request(self.written[self.sides[-1], kind], answers[0][1]))
+        if answers[-1][0] < 300 and stored:
+            self.record_effect(method, sub, sent, uid(stored))
+
         label = target if isinstance(target, str) else identity(target[0])
         results = ["ok" if code < 300 else f"{code} {answer.get('message')}" for code, answer in answers]
         self.log.append(f"{method} {kind} {label}{sub} {json.dumps(sent)} -> {results[0]}".replace(self.ns, "NS"))
         if results[0][:3] != results[-1][:3]:
             self.answers.append((f"answer to {method} {kind}{sub}", results[0].replace(self.ns, "NS"), results[-1].replace(self.ns, "NS")))
+        elif results[0] != results[-1]:
+            self.wording[f"answer to {method} {kind}{sub}"] = (results[0], results[-1])
         return results[0] == "ok"
+
+    def record_effect(self, method: str, sub: str, body: Json, object_uid: str) -> None:
+        """Keeps what the case itself has done to one of Reckon's objects, so that no controller is blamed for it."""
+        if sub == "/eviction":
+            self.record.evicted.add(object_uid)
+        elif method == "DELETE":
+            self.record.deleted.add(object_uid)
+            if body.get("propagationPolicy") == "Orphan":
+                self.record.orphaning.add(object_uid)
+        elif "labels" in body.get("metadata", {}):
+            self.record.relabelled.add(object_uid)
 
     def create(self, kind: str, name: str, meta: Json = None, **fields: Json) -> bool:
         self.made.append((kind, name))

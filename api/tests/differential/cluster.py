@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +56,15 @@ def differences(a: Json, b: Json, path: str = "") -> Iterator[tuple[str, Json, J
         yield path[1:], a, b
 
 
+@dataclass(frozen=True)
+class Change:
+    """One event of a watch."""
+
+    revision: int
+    object: Json
+    is_removal: bool
+
+
 class Cluster:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -64,6 +74,7 @@ class Cluster:
         self.local = threading.local()
         # By case and kind. A cluster-scoped object belongs to the case that its name starts with.
         self.cache: dict[tuple[str, str], dict[str, Json]] = collections.defaultdict(dict)
+        self.recorded: dict[str, list[Change]] = {}  # Every change of the cases that have a list here.
         self.changed: dict[str, float] = collections.defaultdict(float)
         self.versions: dict[str, int] = {}  # How far each kind's watch has come.
         self.latency = 0.0  # Of recent requests. A busy machine gets longer to settle.
@@ -112,5 +123,6 @@ class Cluster:
                     self.cache[case, kind].pop(meta["name"], None)
                 else:
                     self.cache[case, kind][meta["name"]] = event["object"]
+                self.recorded.get(case, []).append(Change(int(version), event["object"], event["type"] == "DELETED"))
                 self.changed[case] = time.monotonic()
                 self.versions[kind] = int(version)

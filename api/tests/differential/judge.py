@@ -2,7 +2,7 @@
 """Sends the same generated operations to Reckon and to Kubernetes, and compares the results. Run it through `make test-differential`.
 
 A case is FAMILY:COUNT for new seeds, or FAMILY=SEED to repeat one. `controllers`, `scheduler` and `requests` stand for their families,
-`sweep` gives each field a bad value, and `faults` checks that the judge notices three injected faults.
+`sweep` gives each field a bad value, and `faults` checks that the judge notices four injected faults.
 """
 
 import argparse
@@ -20,9 +20,11 @@ from pathlib import Path
 
 import allocation
 import control_planes
+import injected_faults
 import mutated_requests
 import policies
 import probes
+import report
 import scheduling
 import settling
 import sweep
@@ -67,6 +69,7 @@ GROUPS = {
 }
 DEFAULT = ["controllers:600", "scheduler:200", "requests:100", "sweep", "faults"]
 CASES_FOR_A_FAULT = 8
+CASES_FOR_LOST_CLAIMS = 24
 
 
 def seeds_of(word: str) -> list[tuple[str, int]]:
@@ -89,46 +92,67 @@ class Judge:
     def api(self) -> mutated_requests.Api:
         return mutated_requests.Api(self.sides)
 
+    def new_case(self, family: str, seed: int) -> Case:
+        return Case(self.sides, family, seed, f"c{random.getrandbits(40):010x}")
+
     def run_one(self, family: str, seed: int) -> Result:
         if family in mutated_requests.FAMILIES:
             return self.api.case(family, seed)
-        return settling.run(Case(self.sides, family, seed, f"c{random.getrandbits(40):010x}"), GENERATORS[family])
+        return settling.run(self.new_case(family, seed), GENERATORS[family])
 
-    def failures(self, cases: list[Callable[[], Result]]) -> list[Result]:
-        failed = []
+    def results(self, cases: list[Callable[[], Result]]) -> list[Result]:
+        """In the order of the cases. Each failure is printed at once."""
         with concurrent.futures.ThreadPoolExecutor(self.jobs) as pool, self.out.open("a") as out:
-            for done in concurrent.futures.as_completed([pool.submit(case) for case in cases]):
+            running = [pool.submit(case) for case in cases]
+            for done in concurrent.futures.as_completed(running):
                 result = done.result()
-                if result.found:
-                    failed.append(result)
+                if failures := result.breaches + result.found:
                     print(json.dumps(dataclasses.asdict(result)), file=out, flush=True)
-                    print(f"{result.family}={result.seed}, step {result.steps}: {result.found[0][:200]}", flush=True)
-        return failed
+                    print(f"{report.label(result)}, step {result.steps}: {failures[0][:200]}", flush=True)
+        return [case.result() for case in running]
 
     def run(self, seeds: list[tuple[str, int]]) -> list[Result]:
-        return self.failures([functools.partial(self.run_one, family, seed) for family, seed in seeds])
+        return self.results([functools.partial(self.run_one, family, seed) for family, seed in seeds])
 
     def compare(self, seeds: list[tuple[str, int]]) -> bool:
-        """Kubernetes' controllers race with each other, so a case fails only if it differs twice."""
+        """Kubernetes' controllers race with each other, so a difference counts only if it occurs twice. A breach of an invariant counts at once."""
         first = self.run(seeds)
-        lasting = self.run([(result.family, result.seed) for result in first])
-        print(f"{len(seeds)} cases: {len(lasting)} differ, and {len(first) - len(lasting)} differed only once")
-        return not lasting
+        second = self.run([(it.family, it.seed) for it in first if report.outcome(it) == "differ"])
+        for result in second:
+            if not result.found:
+                print(f"  {report.label(result)} differed only once")
+
+        results = [it for it in first if report.outcome(it) != "differ"] + second
+        report.show(results)
+        return not any(it.breaches or it.found for it in results)
 
     def sweep(self) -> bool:
-        cases = sweep.cases(self.api)
-        failed = self.failures(cases)
-        print(f"the sweep: {len(failed)} of {len(cases)} requests differ")
+        results = self.results(sweep.cases(self.api))
+        failed = [it for it in results if it.found]
+        print(f"the sweep: {len(failed)} of {len(results)} requests differ")
         return not failed
 
     def notices_faults(self) -> bool:
         for fault in FAULTS:
             fault.inject(self.sides[-1])
         seeds = [seed for fault in FAULTS for seed in seeds_of(f"{fault.family}:{CASES_FOR_A_FAULT}")]
-        caught = {result.family for result in self.run(seeds)}
+        caught = {result.family for result in self.run(seeds) if result.breaches or result.found}
         for fault in FAULTS:
             print(f"{'caught' if fault.family in caught else 'MISSED'}: {fault.name}")
         return len(caught) == len(FAULTS)
+
+    def notices_lost_claims(self) -> bool:
+        """An invariant must catch this fault in every case that can show it."""
+        injected_faults.delete_retained_claims(self.sides[-1])
+        cases = [self.new_case(*seed) for seed in seeds_of(f"statefulset:{CASES_FOR_LOST_CLAIMS}")]
+        results = self.results([functools.partial(settling.run, case, workloads.statefulset) for case in cases])
+
+        showing = [result for case, result in zip(cases, results) if injected_faults.can_show_lost_claims(case.record)]
+        missed = [report.label(it) for it in showing if not any("retained claim" in breach for breach in it.breaches)]
+        is_caught = bool(showing) and not missed
+        share = f"in {len(showing) - len(missed)} of the {len(showing)} cases that can show it"
+        print(f"{'caught' if is_caught else 'MISSED'}: a StatefulSet deletes retained claims, {share}", *missed)
+        return is_caught
 
 
 def main() -> int:
@@ -136,7 +160,7 @@ def main() -> int:
     parser.add_argument("program")
     parser.add_argument("cases", nargs="*", default=DEFAULT)
     parser.add_argument("--jobs", type=int, default=30, help="cases at a time; lower it on a busy machine")
-    parser.add_argument("--out", type=Path, default=Path("/dev/null"), help="gets each differing case with its operations, as a line of JSON")
+    parser.add_argument("--out", type=Path, default=Path("/dev/null"), help="gets each failing case with its operations, as a line of JSON")
     options = parser.parse_intermixed_args()
     seeds = [seed for word in options.cases if word not in ("sweep", "faults") for seed in seeds_of(word)]
     unknown = {family for family, _ in seeds} - GENERATORS.keys() - set(mutated_requests.FAMILIES)
@@ -159,7 +183,7 @@ def main() -> int:
         if "sweep" in options.cases:
             verdicts.append(judge.sweep())
         if "faults" in options.cases:
-            verdicts.append(judge.notices_faults())
+            verdicts += [judge.notices_lost_claims(), judge.notices_faults()]
     print("PASS" if all(verdicts) else "FAIL")
     return int(not all(verdicts))
 

@@ -91,13 +91,21 @@ def outcome(code: int, answer: Json) -> Json:
     return obj | {"status": None, "verdict": "accepted"} | ({"rules": None} if "aggregationRule" in obj else {})
 
 
-def compare(subject: str, answers: list[tuple[int, Json]]) -> list[str]:
+def compare(subject: str, answers: list[tuple[int, Json]], mutation: str = "") -> list[str]:
     theirs = outcome(*answers[0])
     ours = outcome(*answers[-1])
     if theirs["verdict"] == ours["verdict"]:
         return [accepted.describe(f"{subject} {path}", a, b) for path, a, b in differences(theirs, ours)]
     verdicts = [f"{code} {answer.get('message', '').split('invalid: ')[-1]}"[:300] for code, answer in answers]
-    return [accepted.describe(f"{subject} verdict", verdicts[0], verdicts[-1])]
+    return [accepted.describe(f"{subject} verdict", verdicts[0], verdicts[-1]) + (f" after {mutation}" if mutation else "")]
+
+
+def wording(answers: list[tuple[int, Json]]) -> list[str]:
+    """The texts of two refusals, if they differ."""
+    texts = [answer.get("message") for code, answer in answers if code >= 300]
+    if len(texts) < len(answers) or texts[0] == texts[-1]:
+        return []
+    return [accepted.describe(f"a refusal with {answers[0][0]}", texts[0], texts[-1])]
 
 
 def kubectl(side: Cluster, flags: str, obj: Json) -> tuple[int, Json]:
@@ -151,9 +159,9 @@ class Api:
             if "/" not in resource["name"]:
                 self.serve(version, resource["kind"], resource["name"], resource["namespaced"])
 
-    def sample(self, m: Mutator, name: str, stored: bool) -> Json:
-        keys = sorted(key for key in self.samples if not (stored and key[1] in DRY_ONLY))
-        obj = copy.deepcopy(m.one(*self.samples[m.random.choices(keys, [len(self.samples[key]) ** 0.6 for key in keys])[0]]))
+    @staticmethod
+    def renamed(sample: Json, name: str) -> Json:
+        obj = copy.deepcopy(sample)
         meta = obj["metadata"] = {key: obj["metadata"][key] for key in ("name", "labels", "annotations") if key in obj["metadata"]}
         obj.pop("status", None)
         if obj["kind"] == CRD:
@@ -161,8 +169,18 @@ class Api:
             meta["name"] = f"{obj['spec']['names']['plural']}.{name}.example.com"
         elif obj["kind"] != "APIService":
             meta["name"] = name
+        return obj
+
+    def sample(self, m: Mutator, name: str, stored: bool) -> Json:
+        keys = sorted(key for key in self.samples if not (stored and key[1] in DRY_ONLY))
+        obj = self.renamed(m.one(*self.samples[m.random.choices(keys, [len(self.samples[key]) ** 0.6 for key in keys])[0]]), name)
         if stored and obj["kind"] in ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Job", "CronJob"):
             obj["spec"] |= {"suspend": True} if "Job" in obj["kind"] else {"replicas": 0}
+        if stored:
+            # A default class would change the objects of other cases, and on one side a moment before the other.
+            annotations = obj["metadata"].get("annotations", {})
+            annotations |= {key: "false" for key in annotations if key.endswith("/is-default-class")}
+            obj |= {"globalDefault": False} if obj.get("globalDefault") else {}
         return obj
 
     def exchanges(self, family: str, m: Mutator, obj: Json) -> Iterator[Exchange]:
@@ -207,12 +225,18 @@ class Api:
         result = Result(family, seed)
         for what, method, path, body, content in self.exchanges(family, m, obj):
             answers = self.both(method, path, body, content)
-            found = compare(obj["kind"], answers)
+            found = compare(obj["kind"], answers, what)
             result.steps += 1
             result.log.append(f"{what}: {method} {path} {content} {json.dumps(body)} -> {answers[0][0]}")
-            result.found = accepted.judge(family, found).unaccepted
+            verdict = accepted.judge(family, found)
+            result.found = verdict.unaccepted
+            result.wording += wording(answers)
             has_stored = family in ("managers", "kubectl") or what == "as it is"
-            if result.found or (found and has_stored) or (what == "as it is" and answers[0][0] >= 300):
+            if found and has_stored:
+                result.ended_by = verdict.accepted_by
+            elif what == "as it is" and answers[0][0] >= 300:
+                result.ended_by = "both sides refuse the sample"
+            if result.found or result.ended_by:
                 break
         if family in ("update", "managers", "kubectl"):
             self.both("DELETE", f"{self.paths[obj['apiVersion'], obj['kind']]}/{name}")

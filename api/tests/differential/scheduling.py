@@ -257,6 +257,7 @@ def storage(c: Case) -> Steps:
         c.create("Pod", name, spec=spec)
         yield
         if c.is_tie():
+            c.ended_by = "the sides chose different nodes of the same score, which is a free choice"
             return
         yield from align(c, name, {}, spec)
 

@@ -1,6 +1,7 @@
 """What is compared of each object: everything but times, ids, hashes, generated names and wording."""
 
 import json
+import re
 
 from cluster import Json
 
@@ -25,6 +26,9 @@ NOISE = {
     "touched",
     "allocationTimestamp",
 }
+
+# The hash of a template, or the suffix of a generated name.
+GENERATED = re.compile(r"-[bcdfghjklmnpqrstvwxz24-9]{5,10}\b")
 
 
 def canonical(value: Json) -> str:
@@ -51,6 +55,11 @@ def condition(obj: Json, kind: str) -> Json:
     return next((c for c in obj.get("status", {}).get("conditions", []) if c["type"] == kind), {})
 
 
+def is_long_ready(pod: Json) -> bool:
+    """Whether a ready pod has outlasted any minReadySeconds. The judge dates its condition either now or in 2020."""
+    return bool(condition(pod, "Ready")["lastTransitionTime"] < "2021")
+
+
 def identity(obj: Json) -> str:
     """A name that is the same on both sides. Pods of one identity are interchangeable."""
     kind = obj["kind"]
@@ -67,7 +76,7 @@ def identity(obj: Json) -> str:
     ready = condition(obj, "Ready")
     name = labels.get("apps.kubernetes.io/pod-index") or labels.get("batch.kubernetes.io/job-completion-index")
     name = name or labels.get("batch.kubernetes.io/job-name", "").partition("-")[2]
-    state = ready.get("status") == "True" and ("available" if ready["lastTransitionTime"] < "2021" else "ready")
+    state = ready.get("status") == "True" and ("available" if is_long_ready(obj) else "ready")
     parts = [
         name if "generateName" in meta else meta["name"],
         image(obj),
@@ -114,6 +123,12 @@ def view(obj: Json) -> Json:
             for address in subset.get(state, [])
         ]
     return scrub(seen)
+
+
+def messages(obj: Json) -> dict[str, str]:
+    """Of the object's conditions, by type and reason, without generated names."""
+    conditions = obj.get("status", {}).get("conditions") or []
+    return {f"{c['type']} {c.get('reason', '')}".strip(): GENERATED.sub("-X", c.get("message", "")) for c in conditions}
 
 
 def views(kind: str, objects: list[Json]) -> Json:

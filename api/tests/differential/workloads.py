@@ -2,7 +2,7 @@
 
 import time
 
-from case import Case, Steps, live, pod_spec, terminating
+from case import Case, Steps, can_start, pod_spec, terminating
 from cluster import Json
 from views import identity
 
@@ -17,10 +17,10 @@ def template(**fields: Json) -> Json:
 
 
 def progress(c: Case, most: int = 99) -> None:
-    """Ends terminating pods, or else starts waiting ones. The image `bad` never becomes ready."""
+    """Ends terminating pods, or else starts waiting ones."""
     if c.pods(terminating):
         return c.reap(most)
-    for pod in c.pods(lambda p: live(p) and "available" not in identity(p) and "bad" not in identity(p), most):
+    for pod in c.pods(can_start, most):
         c.report(pod, "available")
 
 
@@ -123,6 +123,7 @@ def daemonset(c: Case) -> Steps:
     yield
     for _ in range(STEPS):
         if c.is_tie():
+            c.ended_by = "the sides updated different nodes first, which is a free choice"
             return
         if c.random.random() < 0.7:
             yield from common_step(c, "DaemonSet")

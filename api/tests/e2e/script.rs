@@ -42,6 +42,11 @@ fn the_fetcher_and_the_test_runner_pass_their_tests() {
 }
 
 #[test]
+fn the_differential_judge_names_planted_faults() {
+    passes("differential/judge_test.py", &[]);
+}
+
+#[test]
 fn the_scripts_launcher_passes_its_tests() {
     passes("launcher_test.py", &[]);
 }
