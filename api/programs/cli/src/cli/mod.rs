@@ -47,6 +47,9 @@ use fork::query::{self, Query};
 const EXAMPLES: &str = "\
 Examples:
   sudo reckon up                        three servers and an agent on this machine, in ./reckon-data
+  reckon mirror --kubeconfig FILE       record the history of a Kubernetes cluster that you run
+  reckon why -A                         what is failing in the cluster, and which change did that
+  reckon undo 1042                      take back the change with that revision
   reckon up --agents 0                  servers only; needs neither root nor containerd
   sudo reckon server --init             the first server of a cluster on several machines
   export KUBECONFIG=$PWD/reckon-data/admin.kubeconfig
@@ -253,6 +256,23 @@ mod tests {
         let mut helps = helps("-h");
         helps.retain(|(_, text)| text.lines().count() > 36 || !text.contains("Examples:\n  "));
         assert_eq!(helps, []);
+    }
+
+    #[test]
+    fn the_programs_short_help_shows_its_uses_and_omits_simulate() {
+        let (_, short) = helps("-h").remove(0);
+        for example in [
+            "reckon up ",
+            "reckon mirror ",
+            "reckon why -A ",
+            "reckon undo ",
+        ] {
+            assert!(short.contains(example), "{short}");
+        }
+        assert!(!short.contains("simulate"), "{short}");
+
+        let (_, full) = helps("--help").remove(0);
+        assert!(full.contains("\n  simulate "), "{full}");
     }
 
     #[test]

@@ -31,6 +31,9 @@ pub const GROUPS: [(&str, &str); 8] = [
     ("Other", "version completion demo-image simulate"),
 ];
 
+/// Commands for working on Reckon itself, which `-h` leaves out.
+const ONLY_IN_FULL_HELP: [&str; 1] = ["simulate"];
+
 const GLOBAL_FLAGS: &str = "\
 kubectl's global flags work before or after a command:
   --kubeconfig --context --namespace --server --cluster --user --token --as --as-group --as-uid
@@ -54,6 +57,7 @@ fn grouped(program: Command, is_short: bool) -> Command {
         let group = Vec::from_iter(
             names
                 .split(' ')
+                .filter(|name| !is_short || !ONLY_IN_FULL_HELP.contains(name))
                 .filter_map(|name| program.find_subcommand(name)),
         );
         if group.is_empty() {

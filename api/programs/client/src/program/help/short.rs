@@ -30,6 +30,8 @@ const COMMON_FLAGS: &[(&str, &str)] = &[
 const CONNECTION_FLAGS: &str = "kubeconfig context";
 const EXAMPLES: &str = "Examples:\n";
 const MAX_EXAMPLES: usize = 3;
+/// The program has no flags to list, and so has room for one more.
+const MAX_PROGRAM_EXAMPLES: usize = 4;
 
 /// `path` is empty for the program. A subcommand without examples takes its own from `inherited`.
 pub(super) fn shorten(command: Command, path: &str, inherited: &str) -> Command {
@@ -47,6 +49,11 @@ pub(super) fn shorten(command: Command, path: &str, inherited: &str) -> Command 
     let examples = listed
         .take_while(|line| line.starts_with(' '))
         .filter(|line| own.is_some() || line.contains(invocation));
+    let most = if path.is_empty() {
+        MAX_PROGRAM_EXAMPLES
+    } else {
+        MAX_EXAMPLES
+    };
     let mut footer = String::new();
     let mut count = 0;
     for line in examples {
@@ -55,7 +62,7 @@ pub(super) fn shorten(command: Command, path: &str, inherited: &str) -> Command 
         }
         footer += &format!("{line}\n");
         count += usize::from(!line.ends_with('\\'));
-        if count == MAX_EXAMPLES {
+        if count == most {
             break;
         }
     }
