@@ -54,53 +54,66 @@ SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
 help:
-	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
-	@echo "make demo              kill a leader, undo a bad change and recover a lost cluster; needs no root"
-	@echo "make test              run the tests that need no root and no tool, as 'cargo test' does"
-	@echo "make test-system       run the tests of containers, networks, the browser and real clients; needs root"
-	@echo "make test-full         lint, both of those, and the long suites: 100 seeds, the rolling upgrade, the packages"
-	@echo "make test-seeds        run 100 seeds of the simulation, its injected bugs and 1,000 consensus seeds, optimised (RECKON_SEEDS=from..to: others)"
-	@echo "make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
-	@echo "make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
-	@echo "make test-gitops       make mistakes under real Argo CD, and judge the advice of why and undo (ARGS: seeds or names)"
-	@echo "make test-differential compare the controllers, the scheduler and the API with real Kubernetes, on new seeds (ARGS: cases)"
-	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
-	@echo "make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
-	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
-	@echo "make test-console      test the web console in Chromium"
-	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter; SYSTEM=1: its system tests too)"
-	@echo "make build             build the programs, target/debug/reckon and kubectl-reckon"
-	@echo "make configure         prepare plain cargo and rust-analyzer, without building; every build does this too"
-	@echo "make client            build only the client, target/release/kubectl-reckon; needs no RocksDB or libclang"
-	@echo "make check-platforms   type-check the client for macOS, and both programs for arm64 Linux"
-	@echo "make docs              build the manual as a book, target/book/index.html"
-	@echo "make reference         regenerate the manual's pages of commands and routes"
-	@echo "make lint              formatting, clippy, and the linters of the scripts, the console, the dependencies, the workflows and the docs"
-	@echo "make audit             check the dependencies against the security advisories; needs the internet"
-	@echo "make fuzz              fuzz each parser for five minutes (ARGS='yaml cel': only these)"
-	@echo "make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
-	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
-	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/reference/compatibility.md)"
-	@echo "make release           build the program for production, target/release/reckon"
-	@echo "make release-pgo       the same with profile-guided optimisation, in twice the time (PGO=1 gives it to other targets)"
-	@echo "make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"
-	@echo "make node-image        also build the image that runs a server or an agent in a container"
-	@echo "make package-arm64     cross-build the .deb and the tarball for arm64"
-	@echo "make package-client    build only the client's tarball, which is a part of that"
-	@echo "make test-release      run the end-to-end tests on the release build"
-	@echo "make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
-	@echo "make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
-	@echo "make bench-soak        check that memory levels off under an hour of churn"
-	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
-	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
-	@echo "make bench-mirror      measure a mirror of 10,000 pods at 100 changes a second"
-	@echo "make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
-	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
-	@echo "make bench-recovery    measure the recovery of 100,000 objects, an undo, and the age and cost of the recovery point"
-	@echo "make bench-failover    measure how long the virtual IP is away after a leader fails"
-	@echo "make bench-isolation   measure how much one team's costliest input slows another"
-	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
-	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
+	@echo "Every day:"
+	@echo "  make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
+	@echo "  make demo              kill a leader, undo a bad change and recover a lost cluster; needs no root"
+	@echo "  make test              run the quick tests, and then the demo; needs no root and no tool"
+	@echo "  make quick P=PACKAGE   build one package and run its tests (ARGS: a filter; SYSTEM=1: its system tests too)"
+	@echo "  make lint              formatting, clippy, and the linters of the scripts, the console, the dependencies, the workflows and the docs"
+	@echo
+	@echo "Build:"
+	@echo "  make build             build the programs, target/debug/reckon and kubectl-reckon"
+	@echo "  make configure         prepare plain cargo and rust-analyzer, without building; every build does this too"
+	@echo "  make client            build only the client, target/release/kubectl-reckon; needs no RocksDB or libclang"
+	@echo "  make docs              build the manual as a book, target/book/index.html"
+	@echo "  make reference         regenerate the manual's pages of commands and routes"
+	@echo "  make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
+	@echo
+	@echo "More tests:"
+	@echo "  make test-system       run the tests of whole servers, containers, networks, the browser and real clients; needs root"
+	@echo "  make test-full         lint, all tests, and the long suites: 100 seeds, the rolling upgrade, the packages"
+	@echo "  make test-console      test the web console in Chromium"
+	@echo "  make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
+	@echo "  make test-release      run the end-to-end tests on the release build"
+	@echo "  make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
+	@echo "  make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
+	@echo "  make check-platforms   type-check the client for macOS, and both programs for arm64 Linux"
+	@echo "  make audit             check the dependencies against the security advisories; needs the internet"
+	@echo
+	@echo "Simulations, judges and fuzzing:"
+	@echo "  make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
+	@echo "  make test-seeds        run 100 seeds of the simulation, its injected bugs and 1,000 consensus seeds, optimised (RECKON_SEEDS=from..to: others)"
+	@echo "  make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
+	@echo "  make test-gitops       make mistakes under real Argo CD, and judge the advice of why and undo (ARGS: seeds or names)"
+	@echo "  make fuzz              fuzz each parser for five minutes (ARGS='yaml cel': only these)"
+	@echo
+	@echo "Comparisons with Kubernetes:"
+	@echo "  make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
+	@echo "  make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
+	@echo "  make test-differential compare the controllers, the scheduler and the API with real Kubernetes, on new seeds (ARGS: cases)"
+	@echo "  make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see api/tests/conformance/README.md)"
+	@echo
+	@echo "Releases:"
+	@echo "  make release           build the program for production, target/release/reckon"
+	@echo "  make release-pgo       the same with profile-guided optimisation, in twice the time (PGO=1 gives it to other targets)"
+	@echo "  make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"
+	@echo "  make node-image        also build the image that runs a server or an agent in a container"
+	@echo "  make package-arm64     cross-build the .deb and the tarball for arm64"
+	@echo "  make package-client    build only the client's tarball, which is a part of that"
+	@echo
+	@echo "Benchmarks:"
+	@echo "  make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
+	@echo "  make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
+	@echo "  make bench-soak        check that memory levels off under an hour of churn"
+	@echo "  make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
+	@echo "  make bench-network     measure the Service proxy, DNS and the agent's memory"
+	@echo "  make bench-mirror      measure a mirror of 10,000 pods at 100 changes a second"
+	@echo "  make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
+	@echo "  make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
+	@echo "  make bench-recovery    measure the recovery of 100,000 objects, an undo, and the age and cost of the recovery point"
+	@echo "  make bench-failover    measure how long the virtual IP is away after a leader fails"
+	@echo "  make bench-isolation   measure how much one team's costliest input slows another"
+	@echo "  make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
 
 up:
 	@.ci/up $(RECKON) $(ARGS)
@@ -110,11 +123,15 @@ demo: build
 
 test: configure
 	@command -v cargo-nextest >/dev/null || $(FETCH) nextest || echo "going on with cargo test, which is slower"
-	@.ci/tests --locked
-	@echo "The tests of containers, networks, the browser and real clients need root and downloaded tools: make test-system"
+	@quick=$$(.ci/programs quick) && .ci/tests --locked $$quick
+	@examples/demo $(RECKON)
+	@echo "The tests of whole servers, containers, networks, the browser and real clients take longer, and need root: make test-system"
 
+# The second run also takes place if the first fails.
 test-system: build-tests
-	@.ci/tests --locked --profile system --run-ignored only
+	@slow=$$(.ci/programs slow); status=0; \
+	.ci/tests --locked --profile slow -E "$$slow" || status=$$?; \
+	.ci/tests --locked --profile system --run-ignored only && exit $$status
 
 check-tiers: configure
 	@.ci/tiers

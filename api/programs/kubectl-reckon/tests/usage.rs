@@ -1,6 +1,6 @@
 //! The program without a cluster: its help, its completion, and how it refuses what needs the full program.
 //!
-//! Because this test exists, cargo builds the program for `make test`, whose end-to-end tests run it too.
+//! Because this test exists, cargo builds the program with the tests, and the end-to-end tests run it too.
 
 #![allow(
     clippy::unwrap_used,
