@@ -7,12 +7,7 @@ use std::path::{Path, PathBuf};
 const TABLE: &str = "api/tests/compatibility/feature_gates.txt";
 const PAGE: &str = "docs/reference/compatibility.md";
 const MARK: &str = "<!-- generated from feature_gates.txt -->\n";
-const STATES: [(&str, &str); 4] = [
-    ("absent", "Absent, in whole or in part"),
-    ("untested", "Built, with no known test of its effect"),
-    ("irrelevant", "Irrelevant"),
-    ("done", "Done"),
-];
+const STATES: [&str; 4] = ["absent", "untested", "irrelevant", "done"];
 
 fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -41,7 +36,7 @@ fn each_gate_has_one_state_with_its_evidence() {
     let (table, mut names) = (read(TABLE), BTreeSet::new());
     for (gates, state, detail) in rows(&table) {
         assert!(
-            STATES.iter().any(|it| it.0 == state) && gates.split(' ').all(|it| names.insert(it)),
+            STATES.contains(&state) && gates.split(' ').all(|it| names.insert(it)),
             "{gates}"
         );
         if matches!(state, "done" | "untested") {
@@ -58,21 +53,17 @@ fn each_gate_has_one_state_with_its_evidence() {
 }
 
 #[test]
-fn the_compatibility_page_has_the_table() {
-    let (table, page, mut text) = (read(TABLE), read(PAGE), String::new());
-    for (state, title) in STATES {
-        let rows = Vec::from_iter(rows(&table).filter(|it| it.1 == state));
-        let names = BTreeSet::from_iter(rows.iter().flat_map(|it| it.0.split(' ')));
-        text += &format!("\n### {title} ({})\n\n", names.len());
-        if matches!(state, "done" | "untested") {
-            text += &(Vec::from_iter(names).join(", ") + "\n");
-        } else {
-            text += "| Gates | In Reckon |\n|---|---|\n";
-            text.extend(rows.iter().map(|(gates, _, reason)| {
-                format!("| {} | {reason} |\n", gates.replace(' ', ", "))
-            }));
-        }
+fn the_compatibility_page_has_the_absent_gates() {
+    let table = read(TABLE);
+    let absent = Vec::from_iter(rows(&table).filter(|(_, state, _)| *state == "absent"));
+    let names = absent.iter().flat_map(|(gates, ..)| gates.split(' '));
+    let mut text = format!("\n### Absent, in whole or in part ({})\n\n", names.count());
+    text += "| Gates | In Reckon |\n|---|---|\n";
+    for (gates, _, reason) in absent {
+        text += &format!("| {} | {reason} |\n", gates.replace(' ', ", "));
     }
+
+    let page = read(PAGE);
     let parts = Vec::from_iter(page.split(MARK));
     let wanted = [parts[0], &(text + "\n"), parts[2]].join(MARK);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
