@@ -5,10 +5,10 @@
 use crate::codec::encode;
 use crate::outcome::{OutcomePosition, OutcomeRecord};
 use crate::{
-    Actor, Cause, Change, ChangeRecord, ClockStep, Command, Deletion, Digest, Entry, Envelope,
-    Event, EventKind, Expectation, Expected, Folded, Key, Mutation, Object, Outcome, Position,
-    Proposal, ProposalId, Rejection, Retention, Session, Stamps, State, Time, VERSION_LATE_GRACE,
-    View, renewal,
+    Actor, Body, Cause, Change, ChangeRecord, ClockStep, Command, Deletion, Digest, Entry,
+    Envelope, Event, EventKind, Expectation, Expected, Folded, Key, Mutation, Object, Outcome,
+    Position, Proposal, ProposalId, Rejection, Retention, Salt, Session, Stamps, State, Text, Time,
+    VERSION_LATE_GRACE, View, renewal,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -63,6 +63,7 @@ impl State {
                 | Command::ExpireRenewals { .. }
                 | Command::StepClock { .. } => None,
             });
+
         let supported = self.max_supported_version();
         match raised.chain([self.view().level]).max() {
             Some(level) if level > supported => Err(UnsupportedVersion { level, supported }),
@@ -80,9 +81,11 @@ impl State {
             "entries are applied once, in order: {position:?} after {:?}",
             self.view().position
         );
+
         let view = self.view_mut();
         view.position = position;
         view.clock = view.clock.max(entry.clock);
+
         let mut applied = Applied {
             position,
             ..Applied::default()
@@ -108,40 +111,39 @@ impl State {
         if let Err(rejection) = self.check_preconditions(proposal) {
             return Outcome::Rejected(Box::new(rejection));
         }
+
         let (first, round) = (self.view().revision + 1, self.view().round);
-        match execute(self.view_mut(), proposal) {
-            Err(rejection) => Outcome::Rejected(Box::new(rejection)),
-            Ok((happened, objects)) => {
-                let view = self.view_mut();
-                // An event takes at least one revision, even if it changed no object.
-                view.revision = view.revision.max(first);
-                let envelope = Envelope {
-                    first,
-                    last: view.revision,
-                    position: view.position,
-                    slot,
-                    time: view.time(),
-                    id: proposal.id,
-                    actor: proposal.actor.clone(),
-                    cause: cause(proposal, round),
-                    intent: proposal.intent.clone(),
-                    happened,
-                };
-                let encoded = Bytes::from(encode(&envelope));
-                view.digest = envelope.chain(view.digest, &encoded);
-                let event = Event {
-                    envelope,
-                    digest: view.digest,
-                    objects,
-                };
-                let outcome = Outcome::Accepted {
-                    first,
-                    last: event.revision(),
-                };
-                applied.events.push((Arc::new(event), encoded));
-                outcome
-            }
-        }
+        let (happened, objects) = match execute(self.view_mut(), proposal) {
+            Ok(executed) => executed,
+            Err(rejection) => return Outcome::Rejected(Box::new(rejection)),
+        };
+
+        let view = self.view_mut();
+        // An event takes at least one revision, even if it changed no object.
+        view.revision = view.revision.max(first);
+        let envelope = Envelope {
+            first,
+            last: view.revision,
+            position: view.position,
+            slot,
+            time: view.time(),
+            id: proposal.id,
+            actor: proposal.actor.clone(),
+            cause: cause(proposal, round),
+            intent: proposal.intent.clone(),
+            happened,
+        };
+        let encoded = Bytes::from(encode(&envelope));
+        view.digest = envelope.chain(view.digest, &encoded);
+
+        let event = Event {
+            envelope,
+            digest: view.digest,
+            objects,
+        };
+        let last = event.revision();
+        applied.events.push((Arc::new(event), encoded));
+        Outcome::Accepted { first, last }
     }
 
     /// Checks the proposal's age, its actor's fence (term or session epoch) and its expectations.
@@ -152,6 +154,7 @@ impl State {
                 first_sent: proposal.first_sent,
             });
         }
+
         match &proposal.actor {
             Actor::Reconciler { term, .. } if *term != view.position.term => {
                 return Err(Rejection::OtherTerm {
@@ -175,6 +178,7 @@ impl State {
             | Actor::Server { .. }
             | Actor::Mirrored(_) => {}
         }
+
         proposal
             .expectations
             .iter()
@@ -216,6 +220,7 @@ fn check_expectation(view: &View, expectation: &Expectation) -> Result<(), Rejec
         Expected::Uid(uid) => current.is_some_and(|object| object.uid() == *uid),
         Expected::NotTerminating => current.is_some_and(|object| !object.is_terminating()),
     };
+
     if holds {
         return Ok(());
     }
@@ -229,9 +234,9 @@ fn check_expectation(view: &View, expectation: &Expectation) -> Result<(), Rejec
 /// Executes a proposal's command on the view. An error leaves the view unchanged. All checks come before the first change,
 /// because keeping a view to roll back to would make every proposal copy the tree nodes that it touches.
 fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
-    let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
     check_level(view, proposal)?;
     renewal::check(view, proposal)?;
+
     let happened = match &proposal.command {
         Command::Bootstrap { .. } if view.level > 0 => {
             return not_now("the cluster is founded already");
@@ -253,36 +258,8 @@ fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folde
             view.round = view.revision + 1;
             EventKind::DigestedRound(round.clone(), digest.clone())
         }
-        Command::OpenSession { node, server } => {
-            let session = Session {
-                server: server.clone(),
-                epoch: view.revision + 1,
-                opened: view.clock,
-                lost: None,
-            };
-            view.set_session(node.clone(), session);
-            EventKind::SessionOpened {
-                node: node.clone(),
-                server: server.clone(),
-            }
-        }
-        Command::LoseSession { node, epoch } => match view
-            .session(node)
-            .filter(|open| open.epoch == *epoch && open.lost.is_none())
-        {
-            None => return not_now("that session is not open"),
-            Some(open) => {
-                let lost = Session {
-                    lost: Some(view.clock),
-                    ..open.clone()
-                };
-                view.set_session(node.clone(), lost);
-                EventKind::SessionLost {
-                    node: node.clone(),
-                    epoch: *epoch,
-                }
-            }
-        },
+        Command::OpenSession { node, server } => open_session(view, node, server),
+        Command::LoseSession { node, epoch } => lose_session(view, node, *epoch)?,
         Command::RaiseVersion { level } if *level <= view.level => {
             return not_now("the log is at that level already");
         }
@@ -307,23 +284,7 @@ fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folde
             name: name.clone(),
             revision: retention(view, |retention| retention.release(name))?,
         },
-        Command::Restored { at, .. } if *at > view.revision => {
-            return not_now("there is no such revision to restore");
-        }
-        Command::Restored { gap, .. } if *gap > MAX_GAP => return not_now("the gap is too wide"),
-        Command::Restored { cluster, gap, at } => {
-            let happened = EventKind::Restored {
-                before: view.cluster,
-                digest: view.digest,
-                cluster: *cluster,
-                gap: *gap,
-                at: *at,
-            };
-            view.cluster = *cluster;
-            view.revision += (*gap).max(1);
-            view.end_sessions();
-            happened
-        }
+        Command::Restored { cluster, gap, at } => restore(view, *cluster, *gap, *at)?,
         Command::SetRetention { expected, policy } => {
             if view.settings.policy.as_ref() != expected.as_deref() {
                 return not_now("the retention policy has changed");
@@ -350,6 +311,64 @@ fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folde
     Ok((happened, Vec::new()))
 }
 
+/// The text is stored with the outcome, so it is a part of the format and must not change.
+fn not_now<T>(why: &str) -> Result<T, Rejection> {
+    Err(Rejection::NotNow(why.to_owned()))
+}
+
+fn open_session(view: &mut View, node: &Text, server: &Text) -> EventKind {
+    let session = Session {
+        server: server.clone(),
+        epoch: view.revision + 1,
+        opened: view.clock,
+        lost: None,
+    };
+    view.set_session(node.clone(), session);
+    EventKind::SessionOpened {
+        node: node.clone(),
+        server: server.clone(),
+    }
+}
+
+fn lose_session(view: &mut View, node: &Text, epoch: u64) -> Result<EventKind, Rejection> {
+    let session = view.session(node);
+    let Some(open) = session.filter(|open| open.epoch == epoch && open.lost.is_none()) else {
+        return not_now("that session is not open");
+    };
+
+    let lost = Session {
+        lost: Some(view.clock),
+        ..open.clone()
+    };
+    view.set_session(node.clone(), lost);
+    Ok(EventKind::SessionLost {
+        node: node.clone(),
+        epoch,
+    })
+}
+
+/// Gives the state a new cluster's id, and skips the revisions that the old cluster may have issued.
+fn restore(view: &mut View, cluster: Uuid, gap: u64, at: u64) -> Result<EventKind, Rejection> {
+    if at > view.revision {
+        return not_now("there is no such revision to restore");
+    }
+    if gap > MAX_GAP {
+        return not_now("the gap is too wide");
+    }
+
+    let happened = EventKind::Restored {
+        before: view.cluster,
+        digest: view.digest,
+        cluster,
+        gap,
+        at,
+    };
+    view.cluster = cluster;
+    view.revision += gap.max(1);
+    view.end_sessions();
+    Ok(happened)
+}
+
 /// Checks that the log's level allows the proposal. Before bootstrap the level is 0, which allows only `Bootstrap`.
 fn check_level(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
     if view.level == 0 && !matches!(proposal.command, Command::Bootstrap { .. }) {
@@ -357,6 +376,7 @@ fn check_level(view: &View, proposal: &Proposal) -> Result<(), Rejection> {
             "the cluster is not founded yet".to_owned(),
         ));
     }
+
     let level = proposal.level();
     if level > view.level.max(1) {
         return Err(Rejection::NotNow(format!(
@@ -380,72 +400,71 @@ fn apply_changes(
     changes: &[Change],
 ) -> Result<(EventKind, Vec<Folded>), Rejection> {
     check_changes(view, changes)?;
+
     let mut records = Vec::with_capacity(changes.len());
     let mut objects = Vec::with_capacity(changes.len());
     for (index, change) in changes.iter().enumerate() {
         let revision = view.revision + 1;
-        let put = match &change.what {
-            Mutation::Put {
+        let folded = match change.what.body() {
+            Some(body) => put(
+                view,
+                change,
                 body,
-                delete_grace_s,
-            } => Some((body, *delete_grace_s, None)),
-            Mutation::Create { body, uid } => Some((body, None, Some(*uid))),
-            Mutation::Copy { body, .. } => Some((body, None, None)),
-            Mutation::Remove => None,
-        };
-        let folded = match put {
-            Some((body, delete_grace_s, chosen_uid)) => {
-                let (cluster, clock, level) = (view.cluster, view.time(), view.level);
-                let salt = proposal.salt.of_change(index as u32);
-                let (before, object) = view.change(&change.key, |before| {
-                    let mut stamps =
-                        stamps(cluster, clock, level, revision, before, delete_grace_s);
-                    if let (None, Some(uid)) = (before, chosen_uid) {
-                        stamps.uid = uid;
-                    }
-                    if let Mutation::Copy {
-                        uid,
-                        created,
-                        deletion,
-                        ..
-                    } = change.what
-                    {
-                        stamps = Stamps {
-                            uid,
-                            revision,
-                            created,
-                            deletion,
-                        };
-                    }
-                    Arc::new(Object::stamp(change.key.clone(), body, stamps, salt))
-                });
-                Folded {
-                    key: change.key.clone(),
-                    revision,
-                    before,
-                    after: Some(object),
-                }
-            }
-            None => {
-                let before = view.remove(&change.key, revision);
-                assert!(
-                    before.is_some(),
-                    "{} exists, because check_changes passed",
-                    change.key
-                );
-                Folded {
-                    key: change.key.clone(),
-                    revision,
-                    before,
-                    after: None,
-                }
-            }
+                revision,
+                proposal.salt.of_change(index as u32),
+            ),
+            None => remove(view, &change.key, revision),
         };
         view.revision = revision;
         records.push(record(&folded));
         objects.push(folded);
     }
     Ok((EventKind::Objects(records), objects))
+}
+
+/// Writes an object's new version. A copy brings its own stamps, and a creation may bring its uid.
+fn put(view: &mut View, change: &Change, body: &Body, revision: u64, salt: Salt) -> Folded {
+    let (cluster, clock, level) = (view.cluster, view.time(), view.level);
+    let (before, object) = view.change(&change.key, |before| {
+        let stamp = |grace_s| stamps(cluster, clock, level, revision, before, grace_s);
+        let stamps = match change.what {
+            Mutation::Put { delete_grace_s, .. } => stamp(delete_grace_s),
+            Mutation::Create { uid, .. } if before.is_none() => Stamps { uid, ..stamp(None) },
+            Mutation::Create { .. } | Mutation::Remove => stamp(None),
+            Mutation::Copy {
+                uid,
+                created,
+                deletion,
+                ..
+            } => Stamps {
+                uid,
+                revision,
+                created,
+                deletion,
+            },
+        };
+        Arc::new(Object::stamp(change.key.clone(), body, stamps, salt))
+    });
+    Folded {
+        key: change.key.clone(),
+        revision,
+        before,
+        after: Some(object),
+    }
+}
+
+fn remove(view: &mut View, key: &Key, revision: u64) -> Folded {
+    let before = view.remove(key, revision);
+    assert!(
+        before.is_some(),
+        "{key} exists, because check_changes passed"
+    );
+    Folded {
+        key: key.clone(),
+        revision,
+        before,
+        after: None,
+    }
 }
 
 /// Checks that all changes can be made in order: every key is well formed, and a removed object exists at that point.
@@ -457,6 +476,7 @@ fn check_changes(view: &View, changes: &[Change]) -> Result<(), Rejection> {
             // A malformed key's encoding would sort wrongly, and could collide with another key's.
             return Err(Rejection::NotNow(format!("{key} is no key")));
         }
+
         let removes = matches!(change.what, Mutation::Remove);
         if removes
             && !exists
@@ -491,11 +511,13 @@ fn stamps(
             grace_s => grace_s.max(0),
         },
     });
+
     let stamped = before.and_then(|object| object.stamps.deletion);
     let deletion = match (stamped, requested) {
         (Some(stamped), Some(requested)) => Some(shortened(level, stamped, requested)),
         (stamped, requested) => stamped.or(requested),
     };
+
     match before {
         Some(object) => Stamps {
             revision,

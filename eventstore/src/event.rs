@@ -1,7 +1,10 @@
 //! An accepted proposal: a committed fact.
 //!
 //! `Envelope` is the part that is stored and chained; bodies are stored separately. `Event` is an envelope with the objects that
-//! it changed. Projections consume events in order through `Fold`.
+//! it changed.
+//!
+//! Apply folds each event into the `View` as it makes it, and `replay.rs` does the same for stored events. The other folds are `World::fold`
+//! and `WorkQueue::fold` in `reconcilers`, for the controllers, and `Router::fold` in `api/control-plane/nodes`, for the agents.
 
 use crate::{
     Actor, Cause, Deletion, Digest, Horizons, Intent, Key, LEASES, Object, Position, ProposalId,
@@ -10,11 +13,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use uuid::Uuid;
-
-/// A projection: state derived from events. Folding cannot fail, because a committed event cannot be refused.
-pub trait Fold {
-    fn fold(&mut self, event: &Event);
-}
 
 #[derive(Clone, Debug)]
 pub struct Event {

@@ -43,7 +43,7 @@ pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_
 pub use command::{Change, Command, DecisionRecord, Mutation, Round, RoundDigest};
 pub use digest::{Digest, Salt};
 pub use entry::{Entry, Position};
-pub use event::{ChangeRecord, Envelope, Event, EventKind, Fold, Folded};
+pub use event::{ChangeRecord, Envelope, Event, EventKind, Folded};
 pub use facts::{BackupSource, Facts, Operation, StoredFacts};
 pub use hidden::{Hidden, InFork, InImport, InRecovery, NODE_BINDS, restore_fence};
 pub use key::{Key, Text};

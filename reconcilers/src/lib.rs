@@ -1,7 +1,8 @@
 //! The scheduler and the controllers, as pure functions.
 //!
 //! `world` is the cache of all objects that they share, and `runtime` holds the `Reconciler` trait, the work queue and the round.
-//! The server's controller loop folds events, runs a round, proposes its result, waits until that is applied, and folds again.
+//! The controller loop, in `api/control-plane/server/src/controller_loop`, folds events, runs a round,
+//! proposes its result, waits until that is applied, and folds again.
 //! Nothing here reads a clock, a file, a socket or a random number: Cargo.toml, clippy.toml and a test enforce that.
 
 mod config;

@@ -10,6 +10,7 @@ mod folders;
 mod hot_code;
 mod module_tree;
 mod packages;
+mod tour;
 
 use serde_json::Value;
 use std::process::Command;

@@ -94,6 +94,7 @@ impl Node {
             if bytes > ENTRY_BYTES_MAX {
                 return Err(AppendError::TooLarge { bytes });
             }
+
             let limits = &self.inner().appends;
             let _count = limits.count.try_acquire().map_err(|_| AppendError::Full)?;
             let _bytes = limits
@@ -128,6 +129,7 @@ impl Node {
             write = write.with_leader(CommittedLeaderIdOf::<Types>::new(Term(term)));
         }
         write.await.map_err(|_| AppendError::Stopped)?;
+
         match done.await {
             Ok(Ok(written)) => Ok(written.log_id.into()),
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
@@ -146,6 +148,7 @@ impl Node {
         if forward.reason == ForwardReason::LeaseExpired {
             return AttemptError::Unconfirmed;
         }
+
         let term = self.raft().metrics().borrow_watched().current_term.0;
         let error = match asked {
             Some(asked) if asked != term => AppendError::TermChanged { asked, term },

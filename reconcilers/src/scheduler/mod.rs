@@ -75,14 +75,15 @@ impl Scheduler {
             let request = framework.request(world, world.get(pod)?, now)?;
             Some((framework.try_reserve(&request, node)?, request))
         }));
-        let holds =
+
+        let is_reserved =
             reserved.len() == binds.len() && reserved.iter().all(|(it, _)| accepts(&it.pre_bind));
-        if !holds {
+        if !is_reserved {
             for (placement, request) in reserved.iter().rev() {
                 framework.unreserve(request, placement);
             }
         }
-        holds
+        is_reserved
     }
 
     fn framework<'a>(&self, world: &World, round: &'a mut RoundState) -> &'a mut Framework {
@@ -134,13 +135,16 @@ impl Reconciler for Scheduler {
                     _ => None,
                 }),
         );
+
         // Another pod may have got the draft's devices meanwhile.
-        let has_same_devices = |now: &PreBind| {
-            now.writes
+        let has_same_devices = |fresh: &PreBind| {
+            fresh
+                .writes
                 .iter()
                 .filter(is_claim)
                 .all(|it| writes.clone().any(|own| own == it))
         };
+
         // A pod that waits on its nominated node is not written again.
         let nominated = world
             .pod(key)
@@ -150,6 +154,7 @@ impl Reconciler for Scheduler {
         } else {
             binds
         };
+
         if binds.is_empty() {
             !allocates
         } else {
@@ -169,6 +174,7 @@ impl Reconciler for Scheduler {
         if let Some(why) = awaited_claim(world, cached) {
             return Decision::wait(Waiting::ResourceClaim { why });
         }
+
         let framework = self.framework(world, round);
         let Some(request) = framework.request(world, cached, now) else {
             return Decision::nothing();
@@ -192,6 +198,7 @@ fn decide_member(request: &Request<'_>, outcome: GangOutcome) -> Decision {
         outcome.placements,
         pod_group::group_of(request.cached),
     );
+
     match outcome.membership {
         Membership::Placed if is_first => decision,
         Membership::Placed => decision.requeue(request.now.plus_ms(GROUP_RECHECK_MS)),
@@ -211,6 +218,7 @@ fn awaited_claim(world: &World, pod: &CachedObject) -> Option<String> {
         .iter()
         .filter(|it| it.resource_claim_name.is_none());
     let templates = Vec::from_iter(unmade.filter_map(|it| crate::devices::template_key(pod, it)));
+
     Some(match templates.iter().find(|it| world.get(it).is_none()) {
         Some(missing) => format!("the ResourceClaimTemplate {} does not exist", missing.name),
         None => format!(
@@ -228,9 +236,11 @@ fn is_pending(cached: &CachedObject, world: &World) -> bool {
 /// The queue of kube-scheduler that a pending pod would be in.
 pub fn queue_of(cached: &CachedObject, world: &World) -> Option<&'static str> {
     let pod = cached.pod().filter(|_| is_pending(cached, world))?;
-    Some(match (pod.gates.is_empty(), indexes::is_parked(cached)) {
-        (false, _) => "gated",
-        (true, true) => "unschedulable",
-        (true, false) => "active",
-    })
+    if !pod.gates.is_empty() {
+        Some("gated")
+    } else if indexes::is_parked(cached) {
+        Some("unschedulable")
+    } else {
+        Some("active")
+    }
 }

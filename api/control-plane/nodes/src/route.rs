@@ -1,4 +1,4 @@
-//! Sends each node what is its own: its pods, what they refer to, and the orders for its volumes, as of a revision, then each change.
+//! Sends each node its pods, the objects that they refer to, and the orders for its volumes: first a snapshot, and then each change.
 //!
 //! One task follows the fold for all sessions of this server, so a thousand nodes cost one reading of each event and not a thousand.
 
@@ -25,19 +25,19 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Sessions that may wait to be followed.
+/// The most new sessions that may wait for their snapshot.
 pub(super) const FOLLOWS_MAX: usize = 8_192;
-/// Events taken at once.
+/// The most events in one batch.
 const BATCH_MAX: usize = 256;
-const FOLLOW_AGAIN: Duration = Duration::from_millis(500);
+const WATCH_RETRY: Duration = Duration::from_millis(500);
 const HOLD_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A session that is to be sent what is its node's.
+/// A request to send a node's objects to a new session.
 pub(super) struct Follow {
     pub node: String,
     pub epoch: u64,
     pub wants_own_node: bool,
-    /// The tags of what the snapshot may leave out.
+    /// The tags of the objects that the agent has already, which the snapshot may leave out.
     pub held: BTreeSet<u64>,
     pub sender: mpsc::Sender<ServerMessage>,
     pub reports: Reports,
@@ -45,20 +45,20 @@ pub(super) struct Follow {
     pub end: watch::Sender<bool>,
 }
 
-/// One session that is followed.
+/// A session that has had its snapshot.
 struct Session {
     epoch: u64,
     wants_own_node: bool,
     sender: mpsc::Sender<ServerMessage>,
     reports: Reports,
     end: watch::Sender<bool>,
-    /// It knows everything up to here.
-    since: u64,
-    /// Its pods and what each refers to.
+    /// The revision of its snapshot.
+    snapshot_revision: u64,
+    /// Its pods, each with the objects that it refers to.
     pods: BTreeMap<Key, Box<[Key]>>,
     /// How many of its pods refer to an object.
     refers: BTreeMap<Key, usize>,
-    /// The Secrets among those that have not been sent.
+    /// The Secrets that could not be decrypted, and so have not been sent.
     unreadable: BTreeMap<Key, Unreadable>,
 }
 
@@ -88,6 +88,7 @@ pub async fn run(
     };
     let mut events = from_now(&replica).await;
     let mut review_at = Instant::now();
+
     loop {
         tokio::select! {
             biased;
@@ -109,7 +110,7 @@ pub async fn run(
                     }
                 }
                 Err(error) => {
-                    // What was missed can't be told apart from what was not: sessions start over.
+                    // Events may have been missed, so every session needs a new snapshot.
                     tracing::warn!(%error, "failed to watch events; closing the agents' sessions");
                     router.end_all();
                     events = from_now(&replica).await;
@@ -119,21 +120,21 @@ pub async fn run(
     }
 }
 
-/// Events from this moment on. What is current is never before the horizon, so this is only tried again when too many watch.
+/// Watches the events after the current revision. That is never pruned, so only the limit on watches causes a retry.
 async fn from_now(replica: &Replica) -> Events {
     loop {
         match replica.store().all_events(replica.view().revision) {
             Ok(events) => return events,
             Err(error) => tracing::warn!(%error, "failed to start watching events; retrying"),
         }
-        sleep(FOLLOW_AGAIN).await;
+        sleep(WATCH_RETRY).await;
     }
 }
 
 impl Router {
-    /// The snapshot: all of the node's pods as of the view, and what they refer to.
+    /// Sends the snapshot: the node's pods as of the view, and the objects that they refer to.
     fn follow(&mut self, view: &View, follow: Follow) {
-        self.forget(&follow.node);
+        self.remove_session(&follow.node);
         let node = follow.node.clone();
         let session = Session {
             epoch: follow.epoch,
@@ -141,12 +142,13 @@ impl Router {
             sender: follow.sender,
             reports: follow.reports,
             end: follow.end,
-            since: view.revision,
+            snapshot_revision: view.revision,
             pods: BTreeMap::new(),
             refers: BTreeMap::new(),
             unreadable: BTreeMap::new(),
         };
         self.sessions.insert(node.clone(), session);
+
         if follow.wants_own_node {
             let stored = view
                 .get(&Key::node_object(node.as_str()))
@@ -156,6 +158,7 @@ impl Router {
         for order in volumes::orders_of(view, &node) {
             self.send(&node, Kind::VolumeOrder(order));
         }
+
         let mut unchanged_pods = Vec::new();
         for pod in view.pods_on(node.as_str().into(), Default::default()) {
             let tag = tags::of_stored(pod);
@@ -167,6 +170,7 @@ impl Router {
                 self.assign(view, &node, pod);
             }
         }
+
         self.send(
             &node,
             Kind::SnapshotEnd(SnapshotEnd {
@@ -180,12 +184,15 @@ impl Router {
         if self.sessions.is_empty() {
             return;
         }
+
         if &*folded.key.resource == NODES {
             self.fold_node(folded);
         }
+
         if &*folded.key.resource == PODS {
             let pod = folded.after.as_ref().or(folded.before.as_ref());
-            let Some(pod) = pod.filter(|pod| self.knows_before(&pod.node, folded.revision)) else {
+            let Some(pod) = pod.filter(|pod| self.needs_revision(&pod.node, folded.revision))
+            else {
                 return;
             };
             if folded.after.is_some() {
@@ -196,7 +203,7 @@ impl Router {
             }
         } else if referable(&folded.key.resource) {
             for node in self.referrers.get(&folded.key).cloned().unwrap_or_default() {
-                if self.knows_before(&node, folded.revision) {
+                if self.needs_revision(&node, folded.revision) {
                     self.send_object(&node, &folded.key, folded.after.as_ref(), folded.revision);
                     if &*folded.key.resource == CLAIMS {
                         self.follow_claim(&replica.view(), &node, &folded.key);
@@ -205,7 +212,7 @@ impl Router {
             }
             if &*folded.key.resource == VOLUMES
                 && let Some((node, order)) = volumes::new_order(folded)
-                && self.knows_before(&node, folded.revision)
+                && self.needs_revision(&node, folded.revision)
             {
                 self.send(&node, Kind::VolumeOrder(order));
             }
@@ -215,7 +222,7 @@ impl Router {
     fn fold_node(&mut self, folded: &Folded) {
         let (node, revision) = (folded.key.name.as_str(), folded.revision);
         let is_wanted = (self.sessions.get(node)).is_some_and(|session| session.wants_own_node);
-        if is_wanted && self.knows_before(node, revision) && own_node::has_changed(folded) {
+        if is_wanted && self.needs_revision(node, revision) && own_node::has_changed(folded) {
             self.send(
                 node,
                 own_node::message(node, folded.after.as_deref(), revision),
@@ -237,14 +244,14 @@ impl Router {
         }
     }
 
-    /// There is such a session, and it has not been told of this revision.
-    fn knows_before(&self, node: &str, revision: u64) -> bool {
+    /// Whether the node has a session whose snapshot is older than this revision.
+    fn needs_revision(&self, node: &str, revision: u64) -> bool {
         self.sessions
             .get(node)
-            .is_some_and(|session| session.since < revision)
+            .is_some_and(|session| session.snapshot_revision < revision)
     }
 
-    /// Sends what comes before a pod.
+    /// Sends the objects that a pod needs, and its hold, which must arrive before the pod.
     fn prepare(&mut self, view: &View, node: &str, pod: &Object, held: &BTreeSet<u64>) {
         self.refer(view, node, pod.key.clone(), references(pod), held);
         if let Some(hold) = self.holds.assign(view, pod) {
@@ -264,7 +271,7 @@ impl Router {
         );
     }
 
-    /// Records what a pod refers to, with the volumes of its claims, and sends what the node does not have yet.
+    /// Records the objects that a pod refers to, with the volumes of its claims, and sends those that the node lacks.
     fn refer(
         &mut self,
         view: &View,
@@ -276,13 +283,15 @@ impl Router {
         let Some(session) = self.sessions.get_mut(node) else {
             return;
         };
+
         let bound = refers
             .iter()
             .filter_map(|key| volumes::bound_volume(view, key));
         let bound: Vec<Key> = bound.collect();
         refers.extend(bound);
+
         let mut fresh = Vec::new();
-        // What it refers to now is counted before what it referred to is let go, so that what stays is not sent again.
+        // The new references are counted before the old ones are released, so that an object in both is not sent again.
         for key in &refers {
             let count = session.refers.entry(key.clone()).or_default();
             *count += 1;
@@ -294,7 +303,8 @@ impl Router {
             .pods
             .insert(pod, refers.into_iter().collect())
             .unwrap_or_default();
-        self.let_go(node, before);
+        self.release_references(node, before);
+
         for key in fresh {
             self.referrers
                 .entry(key.clone())
@@ -312,10 +322,10 @@ impl Router {
             .sessions
             .get_mut(node)
             .and_then(|session| session.pods.remove(pod));
-        self.let_go(node, before.unwrap_or_default());
+        self.release_references(node, before.unwrap_or_default());
     }
 
-    fn let_go(&mut self, node: &str, keys: Box<[Key]>) {
+    fn release_references(&mut self, node: &str, keys: Box<[Key]>) {
         let Some(session) = self.sessions.get_mut(node) else {
             return;
         };
@@ -332,7 +342,7 @@ impl Router {
         }
     }
 
-    fn forget(&mut self, node: &str) {
+    fn remove_session(&mut self, node: &str) {
         if let Some(session) = self.sessions.remove(node) {
             tracing::debug!(
                 node,
@@ -375,9 +385,11 @@ impl Router {
 
     fn retry_secrets(&mut self, replica: &Replica) {
         self.retry_at = None;
-        let (view, has_peers) = (replica.view(), replica.node().status().members.len() > 1);
+        let view = replica.view();
+        let has_peers = replica.node().status().members.len() > 1;
         self.closed_for_key
             .retain(|node, _| view.session(node).is_some());
+
         let waiting: Vec<(String, Key)> = (self.sessions.iter())
             .filter(|(_, session)| !session.end.is_closed())
             .flat_map(|(node, session)| {
@@ -387,6 +399,7 @@ impl Router {
                     .map(|key| (node.clone(), key.clone()))
             })
             .collect();
+
         for (node, key) in waiting {
             self.send_current(&view, &node, &key);
             let Some(session) = self.sessions.get_mut(&node) else {
@@ -396,36 +409,38 @@ impl Router {
                 self.closed_for_key.remove(&node);
                 continue;
             };
+
             (session.pods.iter())
                 .filter(|(_, refers)| refers.contains(&key))
                 .filter_map(|(pod, _)| secret.warning(view.get(pod)?))
                 .for_each(|event| session.reports.pod_event(event));
+
             let closed = self.closed_for_key.entry(node.clone()).or_default();
             let lacks_key = secret.error.failure == OpenFailure::Unavailable;
             if has_peers && lacks_key && secret.is_overdue(*closed) {
                 tracing::warn!(error = %secret.error, node, "closing an agent's session, so that it tries another server");
                 *closed += 1;
                 session.end.send_replace(true);
-                self.forget(&node);
+                self.remove_session(&node);
             }
         }
     }
 
-    /// An agent that takes its messages too slowly, or is gone, is forgotten: it dials again and gets a snapshot.
+    /// Ends the session of an agent that reads too slowly or is gone. It then dials again, and gets a snapshot.
     fn send(&mut self, node: &str, kind: Kind) {
         let Some(session) = self.sessions.get(node) else {
             return;
         };
         if session.sender.try_send(message(kind)).is_err() {
             session.end.send_replace(true);
-            self.forget(node);
+            self.remove_session(node);
         }
     }
 
     fn end_all(&mut self) {
-        self.sessions.values().for_each(|session| {
+        for session in self.sessions.values() {
             session.end.send_replace(true);
-        });
+        }
         self.sessions.clear();
         self.referrers.clear();
     }

@@ -52,6 +52,7 @@ impl Replica {
         if request.is_unsent() {
             request.first_sent = self.store().position().index;
         }
+
         let mut proposal = Proposal {
             id: request.id(),
             actor: request.actor.clone(),
@@ -62,6 +63,7 @@ impl Replica {
             expectations: draft.expectations,
             command: draft.command,
         };
+
         if !proposal.cause.facts.is_empty() {
             proposal.cause.facts = proposal.cause.facts.for_level(self.view().level);
         }
@@ -69,7 +71,9 @@ impl Replica {
         if changes.any(|change| change.key.resource == LEASES) {
             proposal.mark_if_renewal(&self.view());
         }
-        let (is_new, mut lost) = (request.is_new, false);
+
+        let is_new = request.is_new;
+        let mut lost = false;
         let mut result = self.attempt(request, &proposal, &mut lost, deadline).await;
         let too_old = matches!(
             result,
@@ -84,6 +88,7 @@ impl Replica {
             proposal.first_sent = request.first_sent;
             result = self.attempt(request, &proposal, &mut lost, deadline).await;
         }
+
         self.outcomes().count(&result);
         result
     }
@@ -96,10 +101,12 @@ impl Replica {
         lost: &mut bool,
         deadline: Instant,
     ) -> Result<Arc<Event>, ProposeError> {
-        let is_new = std::mem::replace(&mut request.is_new, false);
+        let is_new = request.is_new;
+        request.is_new = false;
         let applied = self
             .send_until_applied(proposal, is_new, lost, deadline)
             .await?;
+
         match (applied.outcome, applied.event) {
             (Outcome::Accepted { .. }, Some(event)) => Ok(event),
             // The proposal was applied, but its event is no longer in history.
@@ -125,6 +132,7 @@ impl Replica {
         let intent = Intent::Reconcile {
             what: "see what is decided".into(),
         };
+
         let draft = Draft::objects(intent, vec![never], Vec::new());
         match self.propose(&mut request, draft, deadline).await {
             Ok(_) | Err(ProposeError::Rejected(_)) => Ok(()),
@@ -141,20 +149,11 @@ impl Replica {
         lost: &mut bool,
         deadline: Instant,
     ) -> Result<ProposalResult, ProposeError> {
-        if let Some(why) = self.refusal() {
-            return Err(ProposeError::Unavailable(why.to_string()));
-        }
-        // The write would commit, but this server could not answer, because it has stopped applying entries.
-        if let Some(why) = self.node().low_disk_reason() {
-            let why = format!("{} is lagging behind the other servers: {why}", self.name());
-            return Err(ProposeError::Unavailable(why));
-        }
         let is_from_client = matches!(proposal.actor, Actor::User { .. });
         // An attempt that was sent before may still be applied, so only a new one can be refused.
-        if is_from_client && is_new && !self.wait_for_majority(deadline).await {
-            let why = format!("nothing was changed, because {NO_MAJORITY}; {NEXT_STEP}");
-            return Err(ProposeError::Unavailable(why));
-        }
+        self.check_available(is_from_client && is_new, deadline)
+            .await?;
+
         let mut timed_out = pin!(async {
             tokio::select! {
                 biased;
@@ -162,6 +161,7 @@ impl Replica {
                 () = self.majority_lost_for(SENT_WRITE_WAIT), if is_from_client => {}
             }
         });
+
         let id = proposal.id;
         let encoded = encode_large(proposal, proposal.command.body_bytes());
         if encoded.len() > Proposal::MAX_BYTES {
@@ -171,6 +171,7 @@ impl Replica {
             });
         }
         let encoded = bytes::Bytes::from(encoded);
+
         let waiter = if is_new {
             self.store().expect_new_outcome(id)
         } else {
@@ -183,20 +184,22 @@ impl Replica {
             // The outcome of an earlier send could not be read.
             error => unreadable(id, &error.into()),
         })?;
+
         let mut pause = RETRY_MIN;
         loop {
-            let led = self.node().term_and_leader();
-            let term = led.as_ref().map(|(term, _)| *term);
+            let leader = self.node().term_and_leader();
+            let term = leader.as_ref().map(|(term, _)| *term);
             let failure = tokio::select! {
                 biased;
                 applied = waiter.wait() => return applied.map_err(|error| unreadable(id, &error)),
-                result = self.send(led, proposal, &encoded) => match result {
+                result = self.send(leader, proposal, &encoded) => match result {
                     Ok(()) => break,
                     Err(failure) => failure,
                 },
                 // The send was in flight, so a leader may have queued it.
                 () = &mut timed_out => return Err(ProposeError::Unknown(id.uuid)),
             };
+
             match failure {
                 SendFailure::Busy if !*lost => {
                     return Err(ProposeError::TooBusy {
@@ -207,6 +210,7 @@ impl Replica {
                 SendFailure::Busy | SendFailure::NoSpace(_) | SendFailure::NoLeader => {}
                 SendFailure::Lost => *lost = true,
             }
+
             tokio::select! {
                 biased;
                 applied = waiter.wait() => return applied.map_err(|error| unreadable(id, &error)),
@@ -216,11 +220,34 @@ impl Replica {
             }
             pause = (pause * 2).min(RETRY_MAX);
         }
+
         // The proposal is committed. Wait for this server to apply it.
         match timeout_at(deadline, waiter.wait()).await {
             Ok(applied) => applied.map_err(|error| unreadable(id, &error)),
             Err(_) => Err(ProposeError::Unknown(id.uuid)),
         }
+    }
+
+    /// `may_be_refused`: the write fails at once, and changes nothing, while there is no majority.
+    async fn check_available(
+        &self,
+        may_be_refused: bool,
+        deadline: Instant,
+    ) -> Result<(), ProposeError> {
+        if let Some(why) = self.refusal() {
+            return Err(ProposeError::Unavailable(why.to_string()));
+        }
+        // The write would commit, but this server could not answer, because it has stopped applying entries.
+        if let Some(why) = self.node().low_disk_reason() {
+            let why = format!("{} is lagging behind the other servers: {why}", self.name());
+            return Err(ProposeError::Unavailable(why));
+        }
+
+        if may_be_refused && !self.wait_for_majority(deadline).await {
+            let why = format!("nothing was changed, because {NO_MAJORITY}; {NEXT_STEP}");
+            return Err(ProposeError::Unavailable(why));
+        }
+        Ok(())
     }
 
     fn deadline_error(&self, lost: bool, id: ProposalId) -> ProposeError {
@@ -236,11 +263,11 @@ impl Replica {
     /// Sends a proposal to the local or remote leader. Returns when it is known to be committed, or must be resent.
     async fn send(
         &self,
-        led: Option<(u64, Peer)>,
+        leader: Option<(u64, Peer)>,
         proposal: &Proposal,
         encoded: &bytes::Bytes,
     ) -> Result<(), SendFailure> {
-        let Some((term, leader)) = led else {
+        let Some((term, leader)) = leader else {
             return Err(SendFailure::NoLeader);
         };
         if leader.id == self.node().id() {
@@ -259,8 +286,9 @@ impl Replica {
 
     /// Waits until a leader of a later term is known, or any leader if `term` is `None`.
     async fn wait_for_leader_after(&self, term: Option<u64>) {
-        let led = |status: &raft::Status| status.leader.is_some() && Some(status.term) > term;
-        if self.node().watch().wait_for(led).await.is_err() {
+        let has_leader =
+            |status: &raft::Status| status.leader.is_some() && Some(status.term) > term;
+        if self.node().watch().wait_for(has_leader).await.is_err() {
             std::future::pending().await
         }
     }

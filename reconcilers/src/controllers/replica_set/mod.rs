@@ -96,17 +96,19 @@ fn decide_set(
 ) -> Decision {
     let claim = controller.pods.claim(world, cached, selector);
     if !claim.drafts.is_empty() {
-        // Whose pods these are has to be settled before they are counted.
+        // Adoptions and releases must be applied before the pods are counted.
         return Decision {
             drafts: claim.drafts,
             ..Decision::default()
         };
     }
+
     let (mut active, others): (Vec<_>, Vec<_>) =
         OwnedPod::all(&claim.held).partition(OwnedPod::active);
     let replicas = i64::from(spec.replicas.unwrap_or(1));
     let mut counted = status::count(world, spec, &active, &others, now);
     let mut decision = Decision::nothing();
+
     if !cached.object.is_terminating() {
         let missing = replicas - active.len() as i64;
         if missing > 0 {
@@ -129,7 +131,8 @@ fn decide_set(
         }
         owned_pods::record_events(controller.name, world, cached, &mut decision.drafts, now);
     }
-    // Counted as these drafts will have it, so that the status is written once; should one be rejected, the next decision says so.
+
+    // The status counts the pods as these drafts leave them, so it is written once. If a draft is rejected, the next decision corrects it.
     if let Some(mut status) = status::write(cached, &counted, None, now) {
         status.writes.extend(limit::replicas_event(
             controller.name,
@@ -140,6 +143,7 @@ fn decide_set(
         ));
         decision.drafts.push(status);
     }
+
     if let Some(at) = counted.available_at {
         decision = decision.requeue(at);
     }
@@ -156,10 +160,12 @@ fn create_pods(world: &World, set: &CachedObject, count: usize) -> Vec<Draft> {
     if !world.namespace_is_active(&set.object.key.namespace) {
         return Vec::new();
     }
-    let (written, name) = (set.object.to_value(), &set.object.key.name);
+
+    let stored = set.object.to_value();
+    let name = &set.object.key.name;
     let create = |number| {
         let key = template::free_name(world, set, name, number);
-        let pod = template::from_template(set, &written["spec"]["template"], &key.name);
+        let pod = template::from_template(set, &stored["spec"]["template"], &key.name);
         owned_pods::create(set, &key, pod, format!("create a pod of {name}"))
     };
     (0..count).map(create).collect()

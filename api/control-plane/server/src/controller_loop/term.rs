@@ -15,7 +15,6 @@ use reconcilers::{
 use shares::Pool;
 use std::sync::Arc;
 use std::time::Duration;
-
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +22,7 @@ use tokio::time::{Instant, sleep};
 const RETRY_MS: i64 = 50;
 /// The weight of the decisions that wait for webhooks, shared by namespace. Further ones back off.
 const MAX_PARKED_WEIGHT: usize = 128 << 20;
-/// What a parked decision counts as at least.
+/// The least weight of a parked decision.
 const MIN_PARKED_WEIGHT: usize = 64 << 10;
 
 /// Calendar time by the steps that the world has folded, so that it agrees with the world and the queue's timers.
@@ -31,14 +30,13 @@ pub(super) fn now_in(world: &World, replica: &replica::Replica) -> Time {
     replica.clock().plus_ms(world.calendar.offset_ms())
 }
 
-/// What outlives a term.
+/// The parts of the controller loop that outlive a term.
 pub(super) struct Shared {
     pub registry: Registry,
     /// Built from the stored configuration when a term starts.
     pub reconcilers: Arc<Reconcilers>,
     pub thread: super::thread::Thread,
     pub broken: BrokenDecisions,
-
     pub metrics: LoopMetrics,
 }
 
@@ -74,6 +72,7 @@ impl Term {
             Some(at) if !has_work => Some(Duration::from_millis(at.since_ms(now).max(1) as u64)),
             _ => None,
         };
+
         let due = async {
             match pause {
                 Some(pause) => sleep(pause).await,
@@ -92,6 +91,7 @@ impl Term {
         // Admission catches panics, so a task ends only with its result.
         let answered = std::iter::from_fn(|| self.parked.try_join_next());
         self.resumed.extend(answered.flatten());
+
         let now = now_in(world, shared.registry.replica());
         if world.revision < self.min_revision {
             Ok(())
@@ -112,10 +112,8 @@ impl Term {
         now: Time,
     ) -> Result<(), LeaderError> {
         let (reconcilers, own_world) = (shared.reconcilers.clone(), world.clone());
-        let (mut queue, mut batch) = (
-            std::mem::take(&mut self.queue),
-            Batch::new(&shared.registry, self.number),
-        );
+        let mut queue = std::mem::take(&mut self.queue);
+        let mut batch = Batch::new(&shared.registry, self.number);
 
         let metrics = shared.metrics.clone();
         let (queue, outcome, batch) = shared
@@ -125,6 +123,7 @@ impl Term {
                 let mut times = Vec::new();
                 let mut begins =
                     |reconciler, key: &_| tracker.begin(&own_world, reconciler, key, now);
+
                 let mut outcome = run_observed_round(
                     &reconcilers,
                     &own_world,
@@ -136,6 +135,7 @@ impl Term {
                         begins(reconciler, key);
                     },
                 );
+
                 times.push(Instant::now());
                 metrics.decided(
                     &outcome,
@@ -143,6 +143,7 @@ impl Term {
                     &own_world,
                 );
                 metrics.count_queue(&mut queue, &reconcilers);
+
                 super::fence::add(&mut outcome.drafts, &own_world);
                 for decision in decisions(std::mem::take(&mut outcome.drafts)) {
                     begins(decision.source.reconciler, &decision.source.key);
@@ -151,6 +152,7 @@ impl Term {
                 (queue, outcome, batch)
             })
             .await?;
+
         self.queue = queue;
         shared.broken.note(&outcome, world);
         let decided = outcome.decided.into_iter();
@@ -160,9 +162,10 @@ impl Term {
             decided: decided.map(|(name, key)| (name.into(), key)).collect(),
             logic: LOGIC,
         };
-        let round = match world.level >= VERSION_ROUND_DIGEST {
-            true => Command::DigestedRound(round, outcome.digest),
-            false => Command::Round(round),
+        let round = if world.level >= VERSION_ROUND_DIGEST {
+            Command::DigestedRound(round, outcome.digest)
+        } else {
+            Command::Round(round)
         };
         self.propose(shared, Some(round), batch, now).await;
         Ok(())
@@ -180,6 +183,7 @@ impl Term {
             self.queue
                 .unpark(&shared.reconcilers, source.reconciler, &source.key);
         }
+
         let (reconcilers, world) = (shared.reconcilers.clone(), world.clone());
         let mut batch = Batch::new(&shared.registry, self.number);
 
@@ -225,15 +229,21 @@ impl Term {
             replica,
             term: self.number,
         };
+
         let positions =
             |one: &Admitted| Vec::from_iter(one.drafts.iter().map(|draft| draft.position));
         let drafts: Vec<Vec<usize>> = admitted.iter().map(positions).collect();
         // A round that leads to nothing leaves no record.
-        let round =
-            round.filter(|_| !deferred.is_empty() || drafts.iter().any(|own| !own.is_empty()));
-        let has_round = round.is_some();
-        let mut proposals = Vec::from_iter(round.map(|round| proposer.opening(round)));
+        let has_effect = !deferred.is_empty() || drafts.iter().any(|own| !own.is_empty());
+        let mut proposals = Vec::new();
+        if let Some(round) = round
+            && has_effect
+        {
+            proposals.push(proposer.opening(round));
+        }
+        let has_round = !proposals.is_empty();
         proposals.extend(admitted.iter_mut().flat_map(|one| proposer.proposals(one)));
+
         let revisions = match proposer.append(proposals).await {
             Some(revisions) => revisions,
             None => {
@@ -243,12 +253,16 @@ impl Term {
                 Vec::new()
             }
         };
+
         let has_outcomes = !revisions.is_empty();
         let last = revisions.iter().flatten().max();
         self.min_revision = self.min_revision.max(last.copied().unwrap_or_default());
         // A proposal without a revision was rejected.
         let mut revisions = revisions.into_iter().chain(std::iter::repeat(None));
-        let round_revision = has_round.then(|| revisions.next().flatten());
+        let mut round_revision = None;
+        if has_round {
+            round_revision = revisions.next();
+        }
         for (one, mut accepted) in admitted.into_iter().zip(drafts) {
             let count = accepted.len();
             accepted.retain(|_| revisions.next().flatten().is_some());
@@ -259,13 +273,18 @@ impl Term {
                 tracing::warn!(reconciler, %object, error, "failed to write an object; retrying with back-off");
                 self.back_off(shared, &one.source, now);
             } else if is_rejected || one.has_conflict {
-                let answered = one.answered.filter(|_| is_rejected && has_outcomes);
-                match answered.and_then(|answered| answered.again(accepted.into_iter())) {
-                    Some(answered) => self.resumed.push(answered),
-                    None => self.retry(shared, &one.source, now),
+                if is_rejected
+                    && has_outcomes
+                    && let Some(answered) = one.answered
+                    && let Some(again) = answered.again(accepted.into_iter())
+                {
+                    self.resumed.push(again);
+                } else {
+                    self.retry(shared, &one.source, now);
                 }
             }
         }
+
         for mut decision in deferred {
             match round_revision {
                 Some(None) => self.retry(shared, &decision.source, now),
@@ -286,12 +305,14 @@ impl Term {
             .map(Draft::weight)
             .sum::<usize>()
             .max(MIN_PARKED_WEIGHT);
+
         let Some(share) = self
             .parked_weight
             .try_take(namespace_of(&source.key), weight)
         else {
             return self.back_off(shared, source, now);
         };
+
         self.queue
             .park(&shared.reconcilers, source.reconciler, &source.key);
         let batch = Batch::new(&shared.registry, self.number);

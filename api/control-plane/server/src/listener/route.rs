@@ -24,7 +24,7 @@ use tower::ServiceExt;
 
 const AGENTS_PATH_PREFIX: &str = "/reckon.agent.v1.Agents/";
 
-/// What connections are served with.
+/// The services that a request can go to.
 pub(crate) struct Services {
     pub replica: Replica,
     pub api: Api,
@@ -49,6 +49,7 @@ pub(super) fn route(
         let timeout = is_timed.then_some(listener.limits.body_timeout);
         RequestBody::around(request, pass, timeout)
     };
+
     if let Some(provider) = &services.sign_in
         && request.uri().path() == sign_in::PATH
     {
@@ -57,6 +58,7 @@ pub(super) fn route(
     if let Some(response) = browser::respond(services.console.as_deref(), caller, &request) {
         return Box::pin(std::future::ready(response));
     }
+
     let path = request.uri().path();
     if path.starts_with(PEER_PATH_PREFIX) {
         // Without an identity the service refuses the call before it reads the body.
@@ -67,6 +69,7 @@ pub(super) fn route(
         }
         return grpc(services.peers.clone().oneshot(request));
     }
+
     let takes_writes = !services.api.registry().is_mirror();
     if path.starts_with(AGENTS_PATH_PREFIX) && takes_writes {
         let certificate = caller.certificate.as_deref();
@@ -84,6 +87,7 @@ pub(super) fn route(
         request.extensions_mut().insert(caller.clone());
         return grpc(services.log.service().oneshot(bounded(request, true)));
     }
+
     let request = bounded(request, false).map(BodyExt::boxed_unsync);
     services.api.handle(request, caller.clone())
 }

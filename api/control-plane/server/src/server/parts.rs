@@ -1,4 +1,4 @@
-//! Starts a server's parts in order.
+//! Starts a server's parts in order: the replica ▸ the API ▸ the background tasks ▸ the controller loop.
 
 use super::RunError;
 use crate::certificates::Certificates;
@@ -47,7 +47,7 @@ pub struct Parts {
     pub leading: JoinHandle<Result<(), LeaderError>>,
     /// Fails if a recovered cluster has replaced this server's.
     pub admission: JoinHandle<Result<(), String>>,
-    /// What goes on beside, as long as the server runs.
+    /// The tasks that run as long as the server does.
     background: Vec<AbortHandle>,
 }
 
@@ -77,185 +77,34 @@ impl Parts {
         deaths: DeathRecorder,
         tamper: Option<Tamper>,
     ) -> Result<Self, RunError> {
-        let plugins = security::admission_config::plugins(
-            &config.security,
-            config.default_not_ready_toleration_s,
-        )
-        .map_err(RunError::Configuration)?;
         let mut background = Vec::new();
-        let moved = moves::read(&*seams.directory)?;
-        let (replica, has_run) = start_replica(config, seams, &root_ca_pem, tamper).await?;
-        let registry = Registry::new(
-            replica.clone(),
-            Catalogs::new(replica.store().clone()),
-            plugins,
-            &config.service_cidr,
-        );
-        check_mode(config, &registry, &replica)?;
-        let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
-        let archiving = archive::initial_status(config.archive.as_deref());
-        history::retention::configure(&replica, config.retention, archiving.clone());
-        Peers::listen(&replica, &hub, archiving.clone());
-        // A server that is asked to remove itself learns from the list of members that it is done.
-        replica
-            .node()
-            .open_to_non_members(METHOD_REPLICATION_STATUS);
-        let broken = BrokenDecisions::default();
-        let settings = Settings {
-            advertise: config.advertise.clone(),
-            max_walk: config.max_walk,
-        };
-        let trust = CurrentTrust::new(Arc::new(Trust {
-            authority: authority_of(config, &root_ca_pem)?.map(Arc::new),
-            ca_pem: root_ca_pem.clone(),
-            own: None,
-            chain_pem: Vec::new(),
-        }));
-        peer_certificates::listen(&replica, trust.clone());
-        let connections = Connections::default();
-        let recovery = recoverability::start(config, &replica, &trust, &archiving, &mut background);
-        let members = MemberRoutes(members::Settings {
-            keeper: recovery.as_ref().map(|it| it.keeper.clone()),
-            trust: trust.clone(),
-            connections: connections.clone(),
-            flags: config.flags(),
-            virtual_address: config.virtual_address(),
-            secrets_key_file: config.security.encryption.key_file.clone(),
-        });
+        let core = Core::start(config, seams, &root_ca_pem, tamper, &mut background).await?;
+
         let (worlds, borrowers) = why::Worlds::channel(crate::plan::trial::sandbox);
-        let certificates = Certificates {
-            trust: trust.clone(),
-            connections: connections.clone(),
-        };
-        let listed = certificates.clone();
-        let history = HistoryRoutes {
-            certificates: Box::new(move || listed.list()),
-            worlds: worlds.clone(),
-            recovery: recovery.clone(),
-            archiving: archiving.clone(),
-        };
-        let collector = ServerCollector::of(
-            replica.clone(),
-            registry.catalogs().clone(),
-            archiving.clone(),
-            recovery.clone(),
-            broken.clone(),
-        );
-        let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
-        let encryption = encryption.await.map_err(RunError::Configuration)?;
-        let security = match config.mirror.as_ref().and_then(|it| it.delegation()) {
-            Some(delegation) => {
-                security::delegated::security(delegation, &config.security, &mut background)
-            }
-            None => security::start(
-                &config.security,
-                &config.data_dir,
-                &registry,
-                &mut background,
-            ),
-        }
-        .map_err(RunError::Configuration)?;
-        let accounts = security.service_accounts.clone();
         let loop_metrics = LoopMetrics::default();
-        let mut extensions = Extensions {
-            security,
-            node_streams: Arc::new(hub.clone()),
-            routes: vec![
-                Box::new(members),
-                Box::new(history),
-                Box::new(crate::plan::PlanRoutes::new(worlds)),
-                encryption,
-                Box::new(CheckpointRoutes(config.identity_files())),
-            ],
-            readiness: vec![bootstrap::readiness()],
-            collectors: vec![
-                Box::new(collector),
-                Box::new(certificates),
-                Box::new(loop_metrics.clone()),
-            ],
-        };
-        if let Some(mirror) = &config.mirror {
-            extensions.routes.extend(mirror.attach(&registry));
-            extensions.readiness.clear();
-        }
-        if let Some(endpoint) = &config.security.encryption.kms_endpoint {
-            let client =
-                KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Configuration)?;
-            let health = KmsHealth::start(client, &mut background);
-            extensions.readiness.push(health.readiness());
-        }
-        if let Some(accounts) = accounts {
-            hub.set_service_accounts(accounts.clone());
-            extensions.routes.push(Box::new(DiscoveryRoutes(accounts)));
-            extensions.routes.push(Box::new(KeyRoutes));
-        }
-        let manifests = crate::manifests::Metrics::default();
-        extensions.collectors.push(Box::new(manifests.clone()));
-        let api = Api::new(registry.clone(), settings, extensions);
-        if let Some(root) = config.manifests_dir.clone() {
-            let task = crate::manifests::run(api.clone(), root, config.data_dir.clone(), manifests);
-            background.push(tasks::spawn("manifests", task));
-        }
-        let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
-        let succession = Succession::new(&hub, config);
-        let admission = tokio::spawn(succession.clone().admit(has_run));
-        if config.no_controllers {
-            replica.controllers().set(Some(Fault {
-                kind: FaultKind::Disabled,
-                object: None,
-            }));
-        }
-        background.extend([
-            admission.abort_handle(),
-            tasks::spawn("succession", succession.run()),
-            tokio::spawn(tasks::finite(
-                "address-changes",
-                moves::run(replica.clone(), moved),
-            ))
-            .abort_handle(),
-            tasks::spawn(
-                "bootstrap",
-                bootstrap::run(registry.clone(), config.clone()),
-            ),
-        ]);
-        background.extend(maintenance::spawn(
-            &replica,
-            config.manual_upgrade,
-            config.scrub_rate,
-        ));
-        background.push(tasks::spawn(
-            "catalog",
-            registry.catalogs().clone().follow(),
-        ));
-        if let Some(url) = config.archive.clone() {
-            let keeper = recovery.map(|it| it.keeper.clone());
-            let keeping = archive::archiver::run(
-                replica.clone(),
-                url,
-                config.archive_store.clone(),
-                config.archive_policy,
-                archiving.clone(),
-                keeper,
-            );
-            background.push(tasks::spawn("archive", keeping));
-        }
+        let extensions = extensions(config, &core, worlds, &loop_metrics, &mut background).await?;
+        let api = start_api(config, &core, extensions, &mut background);
+
+        let admission = start_succession(config, &core, &mut background);
+        start_maintenance(config, &core, &mut background);
         let leading = tokio::spawn(controller_loop::run(
-            hub.clone(),
+            core.hub.clone(),
             api.clone(),
-            reconcilers,
-            broken.clone(),
+            controller_loop::reconciler_config(config, root_ca_pem),
+            core.broken.clone(),
             deaths,
-            trust.subscribe(),
+            core.trust.subscribe(),
             (loop_metrics, borrowers),
         ));
+
         Ok(Self {
-            replica,
-            hub,
+            replica: core.replica,
+            hub: core.hub,
             api,
-            trust,
-            connections,
-            archiving,
-            broken,
+            trust: core.trust,
+            connections: core.connections,
+            archiving: core.archiving,
+            broken: core.broken,
             leading,
             admission,
             background,
@@ -269,6 +118,249 @@ impl Parts {
         self.hub.abort();
         // Proposals under way hold the core until raft gives them up.
         self.replica.node().kill();
+    }
+}
+
+/// The parts that the API and the background tasks share.
+struct Core {
+    replica: Replica,
+    /// The data directory has been used before.
+    has_run: bool,
+    /// The changes of address that the cluster has yet to record.
+    moved: Vec<moves::Move>,
+    registry: Registry,
+    hub: Hub,
+    trust: CurrentTrust,
+    connections: Connections,
+    archiving: archive::SharedStatus,
+    recovery: Option<Arc<archive::Recoverability>>,
+    broken: BrokenDecisions,
+}
+
+impl Core {
+    /// Starts the replica, and answers its peers.
+    async fn start(
+        config: &Config,
+        seams: Seams,
+        root_ca_pem: &str,
+        tamper: Option<Tamper>,
+        background: &mut Vec<AbortHandle>,
+    ) -> Result<Self, RunError> {
+        let plugins = security::admission_config::plugins(
+            &config.security,
+            config.default_not_ready_toleration_s,
+        )
+        .map_err(RunError::Configuration)?;
+        let moved = moves::read(&*seams.directory)?;
+        let (replica, has_run) = start_replica(config, seams, root_ca_pem, tamper).await?;
+
+        let registry = Registry::new(
+            replica.clone(),
+            Catalogs::new(replica.store().clone()),
+            plugins,
+            &config.service_cidr,
+        );
+        check_mode(config, &registry, &replica)?;
+
+        let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
+        let archiving = archive::initial_status(config.archive.as_deref());
+        history::retention::configure(&replica, config.retention, archiving.clone());
+        Peers::listen(&replica, &hub, archiving.clone());
+        // A server that is asked to remove itself learns from the list of members that it is done.
+        replica
+            .node()
+            .open_to_non_members(METHOD_REPLICATION_STATUS);
+
+        let trust = CurrentTrust::new(Arc::new(Trust {
+            authority: authority_of(config, root_ca_pem)?.map(Arc::new),
+            ca_pem: root_ca_pem.to_owned(),
+            own: None,
+            chain_pem: Vec::new(),
+        }));
+        peer_certificates::listen(&replica, trust.clone());
+        let recovery = recoverability::start(config, &replica, &trust, &archiving, background);
+
+        Ok(Self {
+            replica,
+            has_run,
+            moved,
+            registry,
+            hub,
+            trust,
+            connections: Connections::default(),
+            archiving,
+            recovery,
+            broken: BrokenDecisions::default(),
+        })
+    }
+}
+
+/// What this package adds to the Kubernetes API: its security, and its own routes, readiness checks and metrics.
+async fn extensions(
+    config: &Config,
+    core: &Core,
+    worlds: why::Worlds,
+    loop_metrics: &LoopMetrics,
+    background: &mut Vec<AbortHandle>,
+) -> Result<Extensions, RunError> {
+    let registry = &core.registry;
+    let certificates = Certificates {
+        trust: core.trust.clone(),
+        connections: core.connections.clone(),
+    };
+    let history = history_routes(core, worlds.clone(), certificates.clone());
+    let collector = ServerCollector::of(
+        core.replica.clone(),
+        registry.catalogs().clone(),
+        core.archiving.clone(),
+        core.recovery.clone(),
+        core.broken.clone(),
+    );
+
+    let encryption = encryption::start(&config.security.encryption, registry, background);
+    let encryption = encryption.await.map_err(RunError::Configuration)?;
+    let security = match config.mirror.as_ref().and_then(|it| it.delegation()) {
+        Some(delegation) => security::delegated::security(delegation, &config.security, background),
+        None => security::start(&config.security, &config.data_dir, registry, background),
+    };
+
+    let mut extensions = Extensions {
+        security: security.map_err(RunError::Configuration)?,
+        node_streams: Arc::new(core.hub.clone()),
+        routes: vec![
+            Box::new(member_routes(config, core)),
+            Box::new(history),
+            Box::new(crate::plan::PlanRoutes::new(worlds)),
+            encryption,
+            Box::new(CheckpointRoutes(config.identity_files())),
+        ],
+        readiness: vec![bootstrap::readiness()],
+        collectors: vec![
+            Box::new(collector),
+            Box::new(certificates),
+            Box::new(loop_metrics.clone()),
+        ],
+    };
+    add_optional_extensions(config, core, &mut extensions, background)?;
+    Ok(extensions)
+}
+
+fn member_routes(config: &Config, core: &Core) -> MemberRoutes {
+    MemberRoutes(members::Settings {
+        keeper: core.recovery.as_ref().map(|it| it.keeper.clone()),
+        trust: core.trust.clone(),
+        connections: core.connections.clone(),
+        flags: config.flags(),
+        virtual_address: config.virtual_address(),
+        secrets_key_file: config.security.encryption.key_file.clone(),
+    })
+}
+
+fn history_routes(core: &Core, worlds: why::Worlds, certificates: Certificates) -> HistoryRoutes {
+    HistoryRoutes {
+        certificates: Box::new(move || certificates.list()),
+        worlds,
+        recovery: core.recovery.clone(),
+        archiving: core.archiving.clone(),
+    }
+}
+
+/// Those of a mirror, of a KMS plugin and of service accounts.
+fn add_optional_extensions(
+    config: &Config,
+    core: &Core,
+    extensions: &mut Extensions,
+    background: &mut Vec<AbortHandle>,
+) -> Result<(), RunError> {
+    if let Some(mirror) = &config.mirror {
+        extensions.routes.extend(mirror.attach(&core.registry));
+        extensions.readiness.clear();
+    }
+
+    if let Some(endpoint) = &config.security.encryption.kms_endpoint {
+        let client =
+            KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Configuration)?;
+        let health = KmsHealth::start(client, background);
+        extensions.readiness.push(health.readiness());
+    }
+
+    if let Some(accounts) = extensions.security.service_accounts.clone() {
+        core.hub.set_service_accounts(accounts.clone());
+        extensions.routes.push(Box::new(DiscoveryRoutes(accounts)));
+        extensions.routes.push(Box::new(KeyRoutes));
+    }
+    Ok(())
+}
+
+/// Also starts to apply the manifests directory, which writes through the API.
+fn start_api(
+    config: &Config,
+    core: &Core,
+    mut extensions: Extensions,
+    background: &mut Vec<AbortHandle>,
+) -> Api {
+    let manifests = crate::manifests::Metrics::default();
+    extensions.collectors.push(Box::new(manifests.clone()));
+    let settings = Settings {
+        advertise: config.advertise.clone(),
+        max_walk: config.max_walk,
+    };
+    let api = Api::new(core.registry.clone(), settings, extensions);
+
+    if let Some(root) = config.manifests_dir.clone() {
+        let task = crate::manifests::run(api.clone(), root, config.data_dir.clone(), manifests);
+        background.push(tasks::spawn("manifests", task));
+    }
+    api
+}
+
+/// Returns the task that fails if a recovered cluster has replaced this server's.
+fn start_succession(
+    config: &Config,
+    core: &Core,
+    background: &mut Vec<AbortHandle>,
+) -> JoinHandle<Result<(), String>> {
+    let succession = Succession::new(&core.hub, config);
+    let admission = tokio::spawn(succession.clone().admit(core.has_run));
+    background.push(admission.abort_handle());
+    background.push(tasks::spawn("succession", succession.run()));
+    admission
+}
+
+/// The tasks that run whether or not this server leads.
+fn start_maintenance(config: &Config, core: &Core, background: &mut Vec<AbortHandle>) {
+    let (replica, registry) = (&core.replica, &core.registry);
+    if config.no_controllers {
+        replica.controllers().set(Some(Fault {
+            kind: FaultKind::Disabled,
+            object: None,
+        }));
+    }
+
+    let moves = moves::run(replica.clone(), core.moved.clone());
+    background.push(tokio::spawn(tasks::finite("address-changes", moves)).abort_handle());
+    let bootstrap = bootstrap::run(registry.clone(), config.clone());
+    background.push(tasks::spawn("bootstrap", bootstrap));
+    background.extend(maintenance::spawn(
+        replica,
+        config.manual_upgrade,
+        config.scrub_rate,
+    ));
+    background.push(tasks::spawn(
+        "catalog",
+        registry.catalogs().clone().follow(),
+    ));
+
+    if let Some(url) = config.archive.clone() {
+        let archiver = archive::archiver::run(
+            replica.clone(),
+            url,
+            config.archive_store.clone(),
+            config.archive_policy,
+            core.archiving.clone(),
+            core.recovery.as_ref().map(|it| it.keeper.clone()),
+        );
+        background.push(tasks::spawn("archive", archiver));
     }
 }
 

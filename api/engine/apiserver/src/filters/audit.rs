@@ -20,7 +20,7 @@ use http::{HeaderMap, Response, header};
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, PoisonError};
 use tokio::time::Instant;
 use types::access::{Access, Decision, User};
 use types::error::StatusError;
@@ -42,8 +42,10 @@ pub(crate) struct Observed<'a> {
     pub started: Instant,
     pub identity: &'a Identity,
     pub annotations: &'a Annotations,
-    pub decision: OnceLock<Decision>,
-    pub body: OnceLock<Bytes>,
+    /// None until the authorizers have been asked.
+    pub decision: Option<&'a Decision>,
+    /// None until it has been read.
+    pub body: Option<&'a Bytes>,
 }
 
 /// A request that is being recorded. Its last event is emitted when it is dropped.
@@ -90,11 +92,11 @@ impl Observed<'_> {
         if is_refused {
             record.omit_stages.clear();
         }
-        record.add_decision(self.decision.get());
+        record.add_decision(self.decision);
         record.add_status(reply.code, error);
         // As in Kubernetes, only requests for API objects have their bodies recorded.
         if self.info.resource.is_some() {
-            record.add_request(self.body.get(), self.info.verb);
+            record.add_request(self.body, self.info.verb);
             record.add_response(reply);
         }
         Some(record)

@@ -1,7 +1,5 @@
 //! Audits a request with a revoked certificate. The listener answers it, so that it reaches no route.
 
-use std::sync::OnceLock;
-
 use http::request::Parts;
 use replica::AUDIT_ID;
 use tokio::time::Instant;
@@ -49,8 +47,8 @@ pub fn audit(api: &ApiState, parts: &Parts, caller: &Caller, error: &StatusError
         started: Instant::now(),
         identity: &identity,
         annotations: &Annotations::default(),
-        decision: OnceLock::new(),
-        body: OnceLock::new(),
+        decision: None,
+        body: None,
     };
     let mut reply = Reply::error_for("", error);
     drop(observed.answered(observed.received(), &mut reply, Some(error)));

@@ -1,4 +1,4 @@
-//! What is written or read of an object apart from the rest: status, scale, binding, eviction, finalize, log, token.
+//! Routes a request for an object's subresource, such as its status or its log, and serves the scale and the binding.
 
 use super::update::{self, Part, Updated};
 use super::{apply_scale, body};
@@ -14,7 +14,7 @@ use kinds::patch::PatchType;
 use kinds::resources::core::pod::binding;
 use kinds::resources::scale;
 use schema::{Schema, SchemaSet};
-use serde_json::json;
+use serde_json::{Value, json};
 use types::error::StatusError;
 
 pub(crate) async fn serve(
@@ -26,6 +26,7 @@ pub(crate) async fn serve(
     if target.name.is_empty() || (target.kind.namespaced && target.namespace.is_empty()) {
         return Err(StatusError::no_such_path());
     }
+
     match (subresource, call.info.verb) {
         (Subresource::Status, "get") => read::get(call, target, moment).await,
         (Subresource::Status, "update") => update::replace(call, target, Part::Status).await,
@@ -56,74 +57,96 @@ pub(crate) async fn serve(
     }
 }
 
-/// PUT or PATCH of a Scale: the number alone, through the object's own strategy.
+/// PUT or PATCH of a Scale. It changes only the number of replicas, and the object then passes its own validation.
 async fn rescale(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
-    let patched = call.info.verb == "patch";
-    let options = WriteOptions::read(
-        call,
-        if patched {
-            "PatchOptions"
-        } else {
-            "UpdateOptions"
-        },
-    )?;
+    let is_patch = call.info.verb == "patch";
+    let options_kind = if is_patch {
+        "PatchOptions"
+    } else {
+        "UpdateOptions"
+    };
+    let options = WriteOptions::read(call, options_kind)?;
     let schema = schema("autoscaling", "v1", "Scale")?;
-    if patched && patch_type(&call.content_type())? == PatchType::Apply {
+    if is_patch && patch_type(&call.content_type())? == PatchType::Apply {
         return apply_scale::serve(call, target, schema, &options).await;
     }
-    let sent = if patched {
-        None
-    } else {
-        Some(body::decode_body(call, schema, options.validation)?)
-    };
-    if let Some((sent, _)) = &sent {
-        body::check_name(target, sent)?;
+
+    let mut sent = None;
+    if !is_patch {
+        let (scale, warnings) = body::decode_body(call, schema, options.validation)?;
+        body::check_name(target, &scale)?;
+        sent = Some((scale, warnings));
     }
+
     let outcome = update::change(call, target, Part::Scale, &options, &|old, _| {
-        let from = scale::replicas(&target.kind, old);
         let (asked, warnings) = match &sent {
-            Some((sent, warnings)) => (sent.clone(), warnings.clone()),
-            None => {
-                let (mut asked, warnings) = kinds::patch::patch(
-                    schema,
-                    patch_type(&call.content_type())?.check(target.kind.schema())?,
-                    &scale::before_patch(&target.kind, old)?,
-                    &call.body,
-                    options.validation,
-                )?;
-                if let Some(object) = asked.as_object_mut() {
-                    object.shift_remove("status");
-                }
-                (asked, warnings)
-            }
+            Some(sent) => sent.clone(),
+            None => patched_scale(call, target, schema, &options, old)?,
         };
-        let errors = scale::validate(&asked);
-        if !errors.is_empty() {
-            return Err(StatusError::invalid(
-                "autoscaling",
-                "Scale",
-                &target.name,
-                &errors,
-            ));
-        }
-        let mut new = old.clone();
-        scale::apply(&target.kind, &asked, &mut new)?;
-        new["metadata"]["resourceVersion"] = asked["metadata"]["resourceVersion"].clone();
-        new["metadata"]["uid"] = asked["metadata"]["uid"].clone();
-        let to = scale::replicas(&target.kind, &new);
-        Ok(Updated {
-            new,
-            intent: Intent::Scale { from, to },
-            warnings,
-        })
+        scaled(target, old, &asked, warnings)
     })
     .await?;
+
     let scale = scale::of(&target.kind, &outcome.object.to_value())?;
     Ok(Reply::value(accept, 200, &scale).with_warnings(outcome.warnings))
 }
 
-/// POST of a Binding: the pod's node, once.
+/// The Scale of `object` after the request's patch, with the patch's warnings.
+fn patched_scale(
+    call: &RequestContext,
+    target: &Target,
+    schema: &Schema,
+    options: &WriteOptions,
+    object: &Value,
+) -> Result<(Value, Vec<String>), StatusError> {
+    let (mut scale, warnings) = kinds::patch::patch(
+        schema,
+        patch_type(&call.content_type())?.check(target.kind.schema())?,
+        &scale::before_patch(&target.kind, object)?,
+        &call.body,
+        options.validation,
+    )?;
+    if let Some(fields) = scale.as_object_mut() {
+        fields.shift_remove("status");
+    }
+    Ok((scale, warnings))
+}
+
+/// The object with the replicas of a Scale, whose `resourceVersion` and `uid` become the write's preconditions.
+fn scaled(
+    target: &Target,
+    old: &Value,
+    asked: &Value,
+    warnings: Vec<String>,
+) -> Result<Updated, StatusError> {
+    let errors = scale::validate(asked);
+    if !errors.is_empty() {
+        return Err(StatusError::invalid(
+            "autoscaling",
+            "Scale",
+            &target.name,
+            &errors,
+        ));
+    }
+
+    let mut new = old.clone();
+    scale::apply(&target.kind, asked, &mut new)?;
+    new["metadata"]["resourceVersion"] = asked["metadata"]["resourceVersion"].clone();
+    new["metadata"]["uid"] = asked["metadata"]["uid"].clone();
+
+    let intent = Intent::Scale {
+        from: scale::replicas(&target.kind, old),
+        to: scale::replicas(&target.kind, &new),
+    };
+    Ok(Updated {
+        new,
+        intent,
+        warnings,
+    })
+}
+
+/// POST of a Binding. It sets the node of a pod that has none.
 pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
@@ -131,6 +154,7 @@ pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply
         body::decode_body(call, schema("", "v1", "Binding")?, options.validation)?;
     body::put_in_namespace(target, &mut binding)?;
     body::check_name(target, &binding)?;
+
     let reason = format!("bound by {}", call.user.name);
     let outcome = update::change(call, target, Part::Binding, &options, &|old, now| {
         let node = binding["target"]["name"].as_str().unwrap_or_default();
@@ -150,6 +174,7 @@ pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply
         })
     })
     .await?;
+
     Ok(Reply::value(accept, 201, &update::created_status())
         .with_warnings(outcome.after_warnings(warnings).warnings))
 }

@@ -24,7 +24,7 @@ const EARLY_POLL: Duration = Duration::from_millis(50);
 /// How long the webhooks of one write may take together, unless a client has set the deadline. It is Kubernetes' request timeout.
 pub const WEBHOOKS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Who writes, and until when.
+/// The author of a write, and its deadline.
 pub struct Writer<'a> {
     pub origin: Origin,
     /// The actor and the proposal's id. Each attempt advances it.
@@ -124,54 +124,58 @@ impl Registry {
             Origin::Client => Answers::until(writer.deadline),
             _ => Answers::default(),
         };
-        // It has just given up its turn for a webhook, and proposes without queueing again.
+        // The request has just given up its turn for a webhook, and proposes without queueing again.
         let mut has_queued = false;
+
         for _ in 0..ATTEMPTS_MAX {
             let may_call = turn.is_none();
             let attempt = self.attempt(&mut writer, &view, planner, &answers, may_call);
             let Some(attempt) = attempt.await.transpose() else {
-                (turn, has_queued) = (None, true);
+                turn = None;
+                has_queued = true;
                 continue;
             };
-            let may_queue = !std::mem::take(&mut has_queued) && turn.is_none();
-            let draft = attempt.as_ref().ok().and_then(|made| made.draft.as_ref());
-            if let Some(draft) = draft {
+            let may_queue = !has_queued && turn.is_none();
+            has_queued = false;
+
+            if let Ok(Attempt {
+                draft: Some(draft), ..
+            }) = &attempt
+            {
                 super::budget::check(replica, &view, &writer.request.actor, draft)
                     .map_err(WriteError::Refused)?;
+                if may_queue && let Some(key) = self.turns().contended(&draft.expectations) {
+                    turn = Some(self.turns().take(key, writer.deadline).await);
+                    view = replica.view();
+                    continue;
+                }
             }
-            if let Some(draft) = draft.filter(|_| may_queue)
-                && let Some(key) = self.turns().contended(&draft.expectations)
-            {
-                turn = Some(self.turns().take(key, writer.deadline).await);
-                view = replica.view();
-                continue;
-            }
-            let result = match attempt {
-                // A rejection is reported by this server's own fold, so the view is past it already.
+
+            let unproposed = match attempt {
                 Ok(Attempt {
                     draft: Some(draft),
                     written,
-                }) => match replica
-                    .propose(writer.request, draft, writer.deadline)
-                    .await
-                {
-                    Ok(event) => {
-                        return Ok(Committed {
-                            event: Some(event),
-                            written,
-                        });
-                    }
-                    Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => {
-                        // The planned write comes last. Any other object is a shared one, such as a quota or a budget.
-                        let is_own = written.last().is_some_and(|own| own.key == key);
-                        if turn.is_none() && !is_own && !key.hidden() {
-                            turn = Some(self.turns().take(key, writer.deadline).await);
+                }) => {
+                    let key = match replica
+                        .propose(writer.request, draft, writer.deadline)
+                        .await
+                    {
+                        Ok(event) => {
+                            return Ok(Committed {
+                                event: Some(event),
+                                written,
+                            });
                         }
-                        view = replica.view();
-                        continue;
+                        Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => key,
+                        Err(error) => return Err(error.into()),
+                    };
+                    if turn.is_none() && is_shared(&key, &written) {
+                        turn = Some(self.turns().take(key, writer.deadline).await);
                     }
-                    Err(error) => return Err(error.into()),
-                },
+                    // This server's own fold has reported the rejection, so its view is past the conflict.
+                    view = replica.view();
+                    continue;
+                }
                 Ok(Attempt {
                     draft: None,
                     written,
@@ -181,30 +185,41 @@ impl Registry {
                 }),
                 Err(refusal) => Err(refusal),
             };
-            if !is_confirmed && result.as_ref().err().is_none_or(depends_on_state) {
+
+            let refusal = unproposed.as_ref().err();
+            if !is_confirmed && refusal.is_none_or(depends_on_state) {
                 is_confirmed = true;
-                let is_by_webhook =
-                    matches!(&result, Err(refusal) if refusal.stage == Stage::Webhook);
-                match replica.linearizable(writer.deadline).await {
-                    Ok(fresh) if fresh.revision != view.revision => {
-                        view = fresh;
-                        continue;
-                    }
-                    Ok(_) => {}
-                    // The webhook may have used up the time, and its refusal says more.
-                    Err(_) if is_by_webhook => {}
-                    Err(error) => return Err(WriteError::Refused(errors::unavailable(&error))),
+                if let Some(fresh) = self.newer_view(&view, refusal, writer.deadline).await? {
+                    view = fresh;
+                    continue;
                 }
             }
-            return result.map_err(|refusal| writer.refused(refusal));
+            return unproposed.map_err(|refusal| writer.refused(refusal));
         }
+
         Err(WriteError::Refused(StatusError::too_many_requests(
             "the object changes faster than this request could be applied, please try again",
             1,
         )))
     }
 
-    /// None if it needs an answer of a webhook, and may not call it.
+    /// A linearizable view, if it is newer than the one on which the write has ended without a proposal.
+    async fn newer_view(
+        &self,
+        view: &View,
+        refusal: Option<&Refusal>,
+        deadline: Instant,
+    ) -> Result<Option<View>, WriteError> {
+        match self.replica().linearizable(deadline).await {
+            Ok(fresh) if fresh.revision != view.revision => Ok(Some(fresh)),
+            Ok(_) => Ok(None),
+            // The webhook may have used up the time, and its refusal says more.
+            Err(_) if refusal.is_some_and(|it| it.stage == Stage::Webhook) => Ok(None),
+            Err(error) => Err(WriteError::Refused(errors::unavailable(&error))),
+        }
+    }
+
+    /// Plans and admits the writes once. None if admission needs a webhook's answer, and `may_call` is false.
     async fn attempt(
         &self,
         writer: &mut Writer<'_>,
@@ -217,10 +232,12 @@ impl Registry {
         if let Some(revision) = plan.cause {
             writer.request.cause.revision = revision;
         }
+
         let mut env = self.environment(writer.origin, &writer.request.actor);
         env.dry_run = writer.dry_run;
         env.requester = writer.requester.clone();
         answers.pin(&mut env);
+
         let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
         let mut written = Vec::with_capacity(plan.writes.len());
         for (index, write) in plan.writes.into_iter().enumerate() {
@@ -228,10 +245,12 @@ impl Registry {
             let started =
                 (env.dynamic.has_webhooks && writer.origin != Origin::Client).then(Instant::now);
             let deadline = started.map_or(writer.deadline, |started| started + WEBHOOKS_TIMEOUT);
-            let mode = match may_call {
-                true => Webhooks::Call { deadline },
-                false => Webhooks::Defer,
+            let mode = if may_call {
+                Webhooks::Call { deadline }
+            } else {
+                Webhooks::Defer
             };
+
             answers.begin_write(index);
             let admitted = self.admit(&mut transaction, write, mode, answers).await;
             writer.deadline += started.map(|started| started.elapsed()).unwrap_or_default();
@@ -240,6 +259,7 @@ impl Registry {
                 None => return Ok(None),
             }
         }
+
         let Prepared {
             expectations,
             changes,
@@ -271,12 +291,14 @@ impl Registry {
             dry_run: writer.dry_run,
             random: &env.random,
         };
+
         let is_early = || {
             let cluster = Overlay::new(self.replica().view());
             env.plugins
                 .matching(&request)
                 .any(|plugin| plugin.is_early(&request, object, &cluster))
         };
+
         let until = writer.deadline.min(Instant::now() + EARLY_WAIT);
         while is_early() && Instant::now() < until {
             sleep(EARLY_POLL).await;
@@ -294,6 +316,11 @@ impl Writer<'_> {
             _ => WriteError::Refused(*refusal.status),
         }
     }
+}
+
+/// The planned write comes last. Any other object that a proposal expects is shared between writers, such as a quota or a budget.
+fn is_shared(key: &Key, written: &[Written]) -> bool {
+    !key.hidden() && written.last().is_none_or(|own| own.key != *key)
 }
 
 /// A refusal that the request's body alone has decided needs no confirmation. A webhook or a policy may have been deleted already.

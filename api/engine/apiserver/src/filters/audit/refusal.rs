@@ -17,8 +17,7 @@ use crate::filters::authorization::describe;
 impl Observed<'_> {
     /// None if the error is no refusal, as a conflict or an invalid object is not.
     pub(super) fn refused_by(&self, error: &StatusError) -> Option<RefusedBy> {
-        if matches!(self.decision.get(), Some(decision) if !matches!(decision, Decision::Allow(_)))
-        {
+        if matches!(self.decision, Some(decision) if !matches!(decision, Decision::Allow(_))) {
             return Some(RefusedBy::Authorization);
         }
         let annotations = self.annotations.lock();

@@ -256,18 +256,14 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         Reason::DefinitionMissing { name } => {
             format!("its CustomResourceDefinition {name} does not exist; restore crd/{name} first")
         }
-        Reason::NamespaceMissing => {
-            "its namespace does not exist; restore or create the namespace first".to_owned()
-        }
+        Reason::NamespaceMissing => NAMESPACE_MISSING.to_owned(),
         Reason::NamespaceTerminating => "its namespace is being deleted".to_owned(),
         Reason::DeletedWithNamespace(it) | Reason::Terminating(it) => deletion(it),
         Reason::StillTerminating {
             deletion: it,
             limit_s,
         } => format!("{}, and did not go within {limit_s} s", deletion(it)),
-        Reason::DeletedDuringRestore => {
-            "the object was deleted again during the restore".to_owned()
-        }
+        Reason::DeletedDuringRestore => DELETED_DURING_RESTORE.to_owned(),
         Reason::DeletedAfterStart { user, revision } => {
             format!("{user} deleted it at revision {revision}, after this command began")
         }
@@ -297,19 +293,11 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
             "{pod} was removed before its node confirmed that it had stopped; make sure that it has"
         ),
         Reason::ClaimOnOtherVolume { now, then, problem } => {
-            let data = problem
-                .as_ref()
-                .map_or_else(|| format!("its data is on {then}"), volume_problem);
-            format!("it does not have its data, because it is bound to the volume {now}; {data}")
+            other_volume(now, then, problem.as_ref())
         }
         Reason::ClaimLost(problem) => format!("{}, so the claim is Lost", volume_problem(problem)),
-        Reason::MirrorDoesNotDelete => {
-            "it is not deleted, because the mirror does not know all that would go with it"
-                .to_owned()
-        }
-        Reason::MirrorLacksContents => {
-            "it returns without the contents that the mirror has not recorded".to_owned()
-        }
+        Reason::MirrorDoesNotDelete => MIRROR_DOES_NOT_DELETE.to_owned(),
+        Reason::MirrorLacksContents => MIRROR_LACKS_CONTENTS.to_owned(),
         Reason::HeldBack(reason) => sentence(reason, caller),
         Reason::Exempt { why, is_named } => exemption(why, *is_named),
 
@@ -320,9 +308,7 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         Reason::WithoutHeldOwner(owner) => {
             format!("it is without its owner {owner} until that is back")
         }
-        Reason::ClaimAwaitsPods => {
-            "it stays terminating until its pods have stopped and it is replaced".to_owned()
-        }
+        Reason::ClaimAwaitsPods => CLAIM_AWAITS_PODS.to_owned(),
         Reason::TooManySwaps => TOO_MANY_SWAPS.to_owned(),
         Reason::Held(hold) => held(hold, caller),
 
@@ -355,9 +341,7 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         ),
 
         Reason::KeptByRequest => "the request keeps it".to_owned(),
-        Reason::EarlierHelmRecord => {
-            "Helm has recorded a later operation on its release".to_owned()
-        }
+        Reason::EarlierHelmRecord => EARLIER_HELM_RECORD.to_owned(),
         Reason::WithoutOwner(owner) => format!("it is without its owner {owner}, which is gone"),
         Reason::ClaimOfStatefulSet { name } => {
             format!("not deleted, because the StatefulSet {name} uses it (see {DELETE_DATA_FLAG})")
@@ -395,8 +379,23 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
     }
 }
 
+fn other_volume(now: &str, then: &str, problem: Option<&VolumeProblem>) -> String {
+    let data = problem.map_or_else(|| format!("its data is on {then}"), volume_problem);
+    format!("it does not have its data, because it is bound to the volume {now}; {data}")
+}
+
 const NODE_NOT_CONNECTED: &str = "it was deleted, and its agent is not connected; name it if the machine will return, or leave it out \
                                   with --keep";
+const NAMESPACE_MISSING: &str =
+    "its namespace does not exist; restore or create the namespace first";
+const DELETED_DURING_RESTORE: &str = "the object was deleted again during the restore";
+const MIRROR_DOES_NOT_DELETE: &str =
+    "it is not deleted, because the mirror does not know all that would go with it";
+const MIRROR_LACKS_CONTENTS: &str =
+    "it returns without the contents that the mirror has not recorded";
+const CLAIM_AWAITS_PODS: &str =
+    "it stays terminating until its pods have stopped and it is replaced";
+const EARLIER_HELM_RECORD: &str = "Helm has recorded a later operation on its release";
 const TOO_MANY_SWAPS: &str = "too many objects need to swap IP addresses or ports in one event; restore fewer objects at a time";
 
 fn deletion(deletion: &Deletion) -> String {
