@@ -119,3 +119,26 @@ fn a_follower_that_makes_no_progress_is_reported_and_does_not_count() {
             .await;
     });
 }
+
+#[test]
+fn the_copy_for_a_rebuild_crosses_a_share_of_the_slowest_link() {
+    run_scenario(async {
+        let harness = Harness::start(0, None).await;
+        let leader = harness.replica(harness.leader().unwrap());
+        let revision = write(leader, 2_500_000).await;
+        let receiver = harness.followers()[0];
+        harness.wait_for_revision(receiver, revision, 5).await;
+        let net = &harness.cluster.net;
+        net.limit_bandwidth(&harness.name(receiver), SUPPORTED_BITS_PER_S / 4);
+
+        let receiver = harness.replica(receiver);
+        let (_, donor) = receiver.node().term_and_leader().unwrap();
+        let worker = receiver.seams().runtime.worker("rebuild").unwrap();
+        let started = Instant::now();
+        let copy = receiver.node().fetch_copy(&donor, &*worker, &|_, _| Ok(()));
+        assert_eq!(copy.await.err().map(|error| error.to_string()), None);
+
+        // Each full chunk has taken 17 s.
+        assert!(started.elapsed() > Duration::from_secs(34));
+    });
+}
