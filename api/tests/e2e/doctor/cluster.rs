@@ -64,6 +64,8 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
         "ok majority: 3 voters",
         "ok majority: can lose any one voter",
         "ok clock: server-3's clock",
+        // The host is compared with each server that the agent has learnt of.
+        &format!("ok clock: that of {}", site.url(3)),
         "ok certificates: server-2's certificate is valid until 20",
         "ok certificates: serving.pem is valid until",
         "ok certificates: ca.crt: the CA reckon-ca is valid until 20",
@@ -87,6 +89,7 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
         "finding clock: server-3's clock is 120 s ahead",
         "finding health: the agent with the data directory agent is not running",
         "finding nodes: not ready (1 of 1): worker",
+        &format!("finding clock: behind that of {}", site.url(3)),
     ];
     wait_for(&site, &with_host, &faults);
 
