@@ -49,7 +49,7 @@ pub async fn run(world: &mut World, rng: &SimRng) -> Result<Vec<Remedy>, Violati
         let (remedy, restored) = match carry_out(world, chosen).await? {
             Ok(restored) => (chosen, restored),
             Err(refusal) => {
-                let first = remedies::advised_first(&refusal.to_string(), &survey, &printed);
+                let first = rebuild_first(world, &survey, &printed, chosen, &refusal);
                 let first = first.ok_or_else(|| remedies::failed(chosen, &refusal))?;
                 let restored = carry_out(world, first).await?;
                 (
@@ -64,6 +64,34 @@ pub async fn run(world: &mut World, rng: &SimRng) -> Result<Vec<Remedy>, Violati
         remedies::check_restored(remedy, &survey, &restored)?;
         check(world, &survey)?;
     }
+}
+
+/// The rebuild of a member that the refusal of `refused` names. It has a printed remedy too, or is gone for good and has come back into the
+/// membership by a rollback.
+fn rebuild_first(
+    world: &World,
+    survey: &Survey,
+    printed: &[Remedy],
+    refused: Remedy,
+    refusal: &ChangeError,
+) -> Option<Remedy> {
+    let Remedy::Rebuild { through, .. } = refused else {
+        return None;
+    };
+    let members = &survey
+        .servers
+        .iter()
+        .find(|it| it.machine == through)?
+        .members;
+    let refusal = refusal.to_string();
+    let names = remedies::advised_first(&refusal);
+
+    let mut machines = world.cluster.machines.iter().enumerate();
+    machines.find_map(|(machine, it)| {
+        let rebuild = Remedy::Rebuild { machine, through };
+        let is_named = members.contains(&it.peer.id) && names.contains(&it.peer.name.as_str());
+        (is_named && (it.is_retired || printed.contains(&rebuild))).then_some(rebuild)
+    })
 }
 
 /// Returns the machines that must serve, or why the removal of a server has failed.

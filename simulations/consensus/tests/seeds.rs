@@ -46,10 +46,11 @@ fn seeds_with_rollbacks_pass() {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-/// In the first, an earlier removal ends a server during the rebuild. In the second, a removal is refused until others are done.
+/// In the first, an earlier removal ends a server during the rebuild. In the others, a removal is refused until that of a fenced
+/// or a retired member is done.
 #[test]
 fn the_operator_follows_the_order_of_removals() {
-    for seed in [971_060, 971_074] {
+    for seed in [971_060, 971_074, 1_100_157] {
         let report = run(seed).unwrap_or_else(|failure| panic!("{failure}"));
         assert!(report.rebuilds > 0, "{report}");
     }

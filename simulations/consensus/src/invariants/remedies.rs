@@ -73,17 +73,11 @@ pub fn printed(history: &History, survey: &Survey) -> Result<Vec<Remedy>, Violat
     survey.left_out(serving).map(rebuild).collect()
 }
 
-/// The rebuild that a refused removal advises to do first: that of a member which it names as failed.
-pub fn advised_first(refusal: &str, survey: &Survey, printed: &[Remedy]) -> Option<Remedy> {
-    let (_, advice) = refusal.split_once(RESTART)?;
-    let (names, _) = advice.split_once(REMOVE_FAILED_FIRST)?;
-    let is_named = |server: &&Server| names.split(" and ").any(|name| name == server.name);
-    let rebuilds = |server: &Server| {
-        let mut printed = printed.iter().copied();
-        printed
-            .find(|it| matches!(it, Remedy::Rebuild { machine, .. } if *machine == server.machine))
-    };
-    survey.servers.iter().filter(is_named).find_map(rebuilds)
+/// The names of the members that a refused removal advises to remove first.
+pub fn advised_first(refusal: &str) -> Vec<&str> {
+    let advice = refusal.split_once(RESTART).map(|(_, advice)| advice);
+    let names = advice.and_then(|it| it.split_once(REMOVE_FAILED_FIRST));
+    names.map_or_else(Vec::new, |(names, _)| names.split(" and ").collect())
 }
 
 /// Where a majority was removed and retired, a recovery needs no advice from a server, because the status command gives it.
@@ -191,25 +185,10 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_rebuild_to_do_first() {
-        let survey = of_three(&[forked().base; 3]);
-        let printed = [1, 2].map(|machine| Remedy::Rebuild {
-            machine,
-            through: 0,
-        });
-        let refusal = |names| format!("writes would stop{RESTART}{names}{REMOVE_FAILED_FIRST}");
-        for (refusal, expected) in [
-            (refusal("server-3"), Some(printed[1])),
-            (refusal("server-1 and server-2"), Some(printed[0])),
-            (refusal("server-1"), None),
-            ("server-3 is the only voter".to_owned(), None),
-        ] {
-            assert_eq!(
-                advised_first(&refusal, &survey, &printed),
-                expected,
-                "{refusal}"
-            );
-        }
+    fn a_refusal_names_the_members_to_remove_first() {
+        let refusal = format!("writes would stop{RESTART}s1 and s4{REMOVE_FAILED_FIRST}");
+        assert_eq!(advised_first(&refusal), ["s1", "s4"]);
+        assert!(advised_first("s3 is the only voter").is_empty());
     }
 
     #[test]
