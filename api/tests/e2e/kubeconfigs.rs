@@ -139,6 +139,7 @@ fn commands_take_the_kubeconfigs_that_kubectl_takes() {
     utf16.pop();
     site.check(&utf16, "not valid UTF-16");
 
+    // kubectl does not read these files in UTF-16, so only Reckon is checked.
     for name in ["user.key", "user.crt", "token"] {
         let path = folder.path().join(name);
         let text = fs::read_to_string(&path).unwrap().replace('\n', "\r\n");
@@ -150,7 +151,7 @@ fn commands_take_the_kubeconfigs_that_kubectl_takes() {
         ("client-certificate: user.crt, client-key: user.key", WORKS),
         ("tokenFile: token", "(Unauthorized)"),
     ] {
-        site.check(site.text("+", user).as_bytes(), expected);
+        site.check_reckon(site.text("+", user).as_bytes(), expected);
     }
 
     // A refused credential says nothing about the cluster's health.

@@ -6,6 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
+use crate::harness::answers::without_search_time;
 use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 
 /// What RECKON_CLIENT names (`make test-release`), or else the one beside the program under test.
@@ -70,7 +71,11 @@ fn investigates_and_repairs_through_kubectl() {
     ] {
         let full = stdout(cluster.reckon(&Vec::from_iter(line.split(' '))));
         assert!(full.contains(expected), "{line}: {full}");
-        assert_eq!(ask(&line), full, "{line}");
+        assert_eq!(
+            without_search_time(&ask(&line)),
+            without_search_time(&full),
+            "{line}"
+        );
     }
     for (line, expected) in [
         ("why configmap/paint -n shop", "paint"),

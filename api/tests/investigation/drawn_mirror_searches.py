@@ -7,7 +7,7 @@ import sys
 import time
 
 from audited_server import now, quiet_moment
-from peer import Api, Peer, start, wait_until
+from peer import Api, Json, Peer, start, wait_until
 from search_record import LONG_AGO, Act, Hole, Record, Search
 
 NAMES = ["a", "b", "c"]
@@ -16,7 +16,7 @@ RESOURCES = ["secrets", "secrets", "configmaps"]
 WEIGHTS = {"patch": 12, "read": 3, "denied": 2, "kill the mirror": 2, "kill both": 1}
 FLAGS = ("admin.kubeconfig", "--audit-log=audit.log")
 # The source's audit log leaves ConfigMaps out, so the authors of their changes are unknown.
-AUDIT_RULES = [{"level": "None", "resources": [{"group": "", "resources": ["configmaps"]}]}, {"level": "Metadata", "users": ["admin"]}]
+AUDIT_RULES: list[Json] = [{"level": "None", "resources": [{"group": "", "resources": ["configmaps"]}]}, {"level": "Metadata", "users": ["admin"]}]
 ACTS_BEFORE_THE_MIRROR = 6
 # An author arrives by the audit log, after the change.
 AUTHORS_DELAY_S = 8

@@ -15,9 +15,27 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from audited_server import SECRETS, Api, Server, certificate_id, now, quiet_moment, server, token_id
+from audited_server import (
+    SECRETS,
+    Api,
+    Server,
+    certificate_id,
+    now,
+    quiet_moment,
+    server,
+    token_id,
+)
 from peer import Json, launcher, wait_until
-from search_record import ACCESSES, CHANGES, LONG_AGO, STRANGER, Act, Hole, Record, Search
+from search_record import (
+    ACCESSES,
+    CHANGES,
+    LONG_AGO,
+    STRANGER,
+    Act,
+    Hole,
+    Record,
+    Search,
+)
 
 NAMES = ["a", "b", "c"]
 NAMESPACES = ["default", "strict"]

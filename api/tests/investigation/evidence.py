@@ -10,7 +10,15 @@ import sys
 import time
 from pathlib import Path
 
-from audited_server import SECRETS, Api, Server, certificate_id, quiet_moment, server, token_id
+from audited_server import (
+    SECRETS,
+    Api,
+    Server,
+    certificate_id,
+    quiet_moment,
+    server,
+    token_id,
+)
 from peer import wait_until
 
 NOTHING = r"^No changes found\.\nSearched: [^\n]*\n$"

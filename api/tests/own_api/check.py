@@ -39,6 +39,8 @@ NEW_VALUES |= {f".GET faults?at=260&affectedBy=244{more}.body.checked": 1 for mo
 WITHDRAWN_ADVICE = re.compile(r"\.GET (why|faults)\?\S*(at=260|name=pending)\S*\.diagnosis\.causes\[0]\.undo")
 # The answer to a conflict has gained these, which other answers of 0.4 had already.
 NEW_PATHS = {".POST restore #2.body.cures", ".POST restore #2.body.questions"}
+# A user's rights list the issued credentials, and now say that the recorded data does not cover all of them.
+NEW_PATHS |= {f".GET rights?user={user}&namespace=shop-a.body.unseen" for user in ("admin", "ann", "bob")}
 # The routes that the last release lacks, and those that only a mirror serves.
 UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::harness::answers::without_search_time;
 use crate::harness::cluster::{Cluster, Options, reckon, said_by};
 
 fn words(line: &str) -> Vec<&str> {
@@ -113,8 +114,8 @@ fn a_backup_answers_as_the_cluster_did() {
             said_by(&output)
         );
         assert_eq!(
-            String::from_utf8(output.stdout),
-            String::from_utf8(live),
+            without_search_time(&String::from_utf8(output.stdout).unwrap()),
+            without_search_time(&String::from_utf8(live).unwrap()),
             "{line}"
         );
     }

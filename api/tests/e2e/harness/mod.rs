@@ -4,6 +4,7 @@
 //! - [`site::Site`]: a directory and a loopback address for each machine, for tests of installation.
 //! - [`hosts::Hosts`]: a network namespace for each machine, for tests of what crosses a network.
 
+pub mod answers;
 pub mod api;
 pub mod cluster;
 pub mod disks;
