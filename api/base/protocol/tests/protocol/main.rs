@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test, helpers included")]
 
+mod coverage;
 mod moment;
 
 use eventstore::json::{MAX_DEPTH, RESERVED_KEY};
