@@ -460,6 +460,7 @@ impl Agent {
             .await?;
         } else {
             node.detach().await;
+            self.context.runtime.wait_for_stop_signals().await;
             tasks.shutdown().await;
         }
         Ok(mode)

@@ -2,6 +2,7 @@
 
 mod responses;
 mod shared;
+mod stop_calls;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -21,6 +22,7 @@ use tower::service_fn;
 use super::*;
 use crate::Timestamp;
 use crate::runtime::observed::{Container, Sandbox, State};
+use stop_calls::StopCalls;
 
 /// A call that has nothing to wait for.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,6 +39,7 @@ pub struct CriRuntime {
     images: ImageServiceClient<Channel>,
     /// The label of this agent's sandboxes and containers. Empty if the runtime has no others.
     owner: HashMap<String, String>,
+    stop_calls: StopCalls,
 }
 
 impl CriRuntime {
@@ -56,6 +59,7 @@ impl CriRuntime {
                 .max_encoding_message_size(MAX_MESSAGE_BYTES),
             images: ImageServiceClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES),
             owner: HashMap::new(),
+            stop_calls: StopCalls::default(),
         }
     }
 
@@ -361,12 +365,13 @@ impl ContainerRuntime for CriRuntime {
             timeout: i64::from(grace_s),
         };
         let patience = Duration::from_secs(u64::from(grace_s)) + CREATE_TIMEOUT;
-        gone_is_fine(
-            self.runtime
-                .clone()
-                .stop_container(within(request, patience))
-                .await,
-        )
+        let mut client = self.runtime.clone();
+        let call = async move { client.stop_container(within(request, patience)).await };
+        gone_is_fine(self.stop_calls.run(Box::pin(call)).await)
+    }
+
+    async fn wait_for_stop_signals(&self) {
+        self.stop_calls.wait_for_signals().await;
     }
 
     async fn remove_container(&self, id: &str) -> Result<(), RuntimeError> {

@@ -291,6 +291,8 @@ impl ContainerRuntime for FakeRuntime {
         Ok(())
     }
 
+    async fn wait_for_stop_signals(&self) {}
+
     async fn stop_container(&self, id: &str, grace_s: u32) -> Result<(), RuntimeError> {
         let obeys_after_s = self.inner.lock().unwrap().obeys_after_s;
         self.call(format!("stop {id} {grace_s}"));

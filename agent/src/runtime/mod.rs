@@ -184,6 +184,8 @@ pub trait ContainerRuntime: Send + Sync {
     async fn start_container(&self, id: &str) -> Result<(), RuntimeError>;
     /// SIGTERM (or the image's own signal), and SIGKILL after the grace; returns when it has ended.
     async fn stop_container(&self, id: &str, grace_s: u32) -> Result<(), RuntimeError>;
+    /// Waits, for a few seconds at most, until the calls of [`Self::stop_container`] can be cancelled without losing a signal.
+    async fn wait_for_stop_signals(&self);
     async fn remove_container(&self, id: &str) -> Result<(), RuntimeError>;
     async fn update_container_resources(
         &self,

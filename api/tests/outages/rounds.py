@@ -50,6 +50,8 @@ class Round:
             return "a database on a hostPath volume cannot move to another node"
         if "drain" in names and names.isdisjoint({"stateful_set", "read_write_once_pod"}):
             return "in Kubernetes too, the successor of this evicted pod starts beside it"
+        if names >= {"agent_kill", "hung_runtime", "long_grace"} and any(it.awaits_shutdown or it.name == "drain" for it in self.operations):
+            return "under a kubelet too, containerd loses a stop signal if its caller dies while the shim hangs"
         if names & {"late_server", "failover"} and names & {"rollout", "drain"}:
             return "a node that hears from no server learns of no new endpoints"
         if "late_server" in names and names.isdisjoint(RECONNECTING):
