@@ -56,6 +56,14 @@ fn the_operator_follows_the_order_of_removals() {
     }
 }
 
+/// The last call of the transfer is lost. Its deadline is minutes away, but its connection fails much sooner.
+#[test]
+fn a_snapshot_is_sent_again_after_its_connection_has_failed() {
+    if let Err(failure) = run(3_100_316) {
+        panic!("{failure}");
+    }
+}
+
 /// Their faults are a full disk, two slow links, and a link that is too slow for the entries.
 #[test]
 fn a_dispensable_server_is_stopped_amid_lasting_faults() {

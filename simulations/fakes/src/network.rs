@@ -31,6 +31,8 @@ const VERSION_METHOD: &str = "level";
 const MAX_DUPLICATE_DELAY_MS: u64 = 2_000;
 /// A notification that has not arrived by then is lost.
 const NOTIFICATION_LIFETIME: Duration = Duration::from_secs(5);
+/// Unanswered keep-alive pings close a real connection after this long at most (`raft/grpc/src/client.rs`), which fails its calls.
+const KEEP_ALIVE_LIMIT: Duration = Duration::from_secs(17);
 /// The messages on a limited link take turns in packets of this size, as connections do.
 const PACKET_BYTES: usize = 4 << 10;
 
@@ -297,22 +299,36 @@ pub struct NetHandle {
 }
 
 impl NetHandle {
-    /// Waits for one message to arrive. Never returns if the message is dropped.
-    async fn transmit(&self, from: &str, to: &str, bytes: usize) {
+    /// Waits for one message to arrive. If it is dropped, the connection to `peer` times out.
+    async fn transmit(
+        &self,
+        peer: &Peer,
+        [from, to]: [&str; 2],
+        bytes: usize,
+    ) -> Result<(), NetworkError> {
         self.net.carry(from, to, bytes).await;
         let one_way = self.net.lock().round_trip / 2;
         match self.net.delivery(from, to) {
-            Delivery::Arrives(after) => sleep(one_way + after).await,
-            Delivery::Lost | Delivery::Partitioned => std::future::pending().await,
+            Delivery::Arrives(after) => {
+                sleep(one_way + after).await;
+                Ok(())
+            }
+            Delivery::Lost | Delivery::Partitioned => {
+                sleep(KEEP_ALIVE_LIMIT).await;
+                Err(NetworkError::Unreachable {
+                    peer: peer.to_string(),
+                    reason: "the connection timed out".to_owned(),
+                })
+            }
         }
     }
 
     /// Like [`Self::transmit`], for the first message of a call or stream.
-    async fn dial(&self, to: &Peer, bytes: usize) {
+    async fn dial(&self, to: &Peer, bytes: usize) -> Result<(), NetworkError> {
         if self.net.lock().blocked_calls.contains(&self.name, &to.name) {
             return std::future::pending().await;
         }
-        self.transmit(&self.name, &to.name, bytes).await;
+        self.transmit(to, [&self.name, &to.name], bytes).await
     }
 
     /// One direction of a stream with a peer. A lost chunk breaks it, as a connection that times out does.
@@ -378,7 +394,7 @@ impl Network for NetHandle {
             return Ok(Bytes::copy_from_slice(&version.to_le_bytes()));
         }
         let exchange = async {
-            self.dial(to, body.len()).await;
+            self.dial(to, body.len()).await?;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -401,8 +417,8 @@ impl Network for NetHandle {
             })
             .await;
             let response = answer.iter().flatten().next();
-            self.transmit(&to.name, &self.name, response.map_or(0, Bytes::len))
-                .await;
+            self.transmit(to, [&to.name, &self.name], response.map_or(0, Bytes::len))
+                .await?;
             // Either side may have crashed during the call.
             self.net.handler(self, to)?;
             match answer {
@@ -441,7 +457,7 @@ impl Network for NetHandle {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.dial(to, body.len()).await;
+            self.dial(to, body.len()).await?;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -470,7 +486,7 @@ impl Network for NetHandle {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.dial(to, 0).await;
+            self.dial(to, 0).await?;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -564,6 +580,26 @@ mod tests {
             assert_eq!(echo.0.load(Ordering::Relaxed) == 1, arrives, "row {row}");
             net.heal();
             assert!(call().await.is_ok(), "row {row}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dropped_call_fails_at_its_deadline_or_with_its_connection() {
+        let net = SimNet::new(SimRng::new(1, 1));
+        net.attach("b").serve(Arc::new(Echo::default()));
+        net.cut(&["a".into()], &["b".into()]);
+        let peer = Peer {
+            id: 2,
+            name: "b".into(),
+            address: "b:6443".into(),
+        };
+        let handle = net.attach("a");
+
+        for (deadline_s, fails_after_s) in [(5, 5), (120, 17)] {
+            let started = tokio::time::Instant::now();
+            let call = handle.call(&peer, "echo", Bytes::new(), Duration::from_secs(deadline_s));
+            assert!(call.await.is_err());
+            assert_eq!(started.elapsed().as_secs(), fails_after_s);
         }
     }
 
