@@ -2,7 +2,6 @@
 
 import collections
 import contextlib
-import http.client
 import json
 import re
 import sys
@@ -15,6 +14,7 @@ from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 import launcher
+from http_client import NETWORK_ERRORS, NO_RESPONSE, Connection
 
 Json = Any
 MERGE = "application/merge-patch+json"
@@ -80,19 +80,15 @@ class Cluster:
         self.latency = 0.0  # Of recent requests. A busy machine gets longer to settle.
 
     def send(self, method: str, path: str, body: Json = None, content: str = "application/json") -> tuple[int, Json]:
+        if not hasattr(self.local, "link"):
+            self.local.link = Connection(self.address, self.tls, limit_s=120)
+
         for _ in range(3):
-            try:
-                if not getattr(self.local, "link", None):
-                    self.local.link = http.client.HTTPSConnection(self.address, context=self.tls, timeout=120)
-                began = time.monotonic()
-                data = None if body is None else json.dumps(body).encode()
-                self.local.link.request(method, path, data, {"Content-Type": content, "User-Agent": "judge"})
-                answer = self.local.link.getresponse()
-                text = answer.read()
+            began = time.monotonic()
+            code, answer = self.local.link.request(method, path, body, {"Content-Type": content, "User-Agent": "judge"})
+            if code != NO_RESPONSE:
                 self.latency += (time.monotonic() - began - self.latency) / 20
-                return answer.status, json.loads(text) if text.startswith(b"{") else {"message": text.decode()}
-            except (OSError, http.client.HTTPException):
-                self.local.link = None
+                return code, {"message": answer} if isinstance(answer, str) else answer
         return 599, {"message": "no answer"}
 
     def require(self, method: str, path: str, body: Json, content: str = "application/json") -> None:
@@ -106,14 +102,13 @@ class Cluster:
         threading.Thread(target=self._follow_until_stopped, args=(kind, version), daemon=True).start()
 
     def _follow_until_stopped(self, kind: str, version: str) -> None:
-        with contextlib.suppress(OSError, http.client.HTTPException):
+        with contextlib.suppress(*NETWORK_ERRORS):
             self._follow(kind, version)
 
     def _follow(self, kind: str, version: str) -> None:
         while True:
-            link = http.client.HTTPSConnection(self.address, context=self.tls)
-            link.request("GET", f"{url(kind)}?watch=1&resourceVersion={version}")
-            for line in link.getresponse():
+            link = Connection(self.address, self.tls, limit_s=None)
+            for line in link.open("GET", f"{url(kind)}?watch=1&resourceVersion={version}"):
                 event = json.loads(line)
                 meta = event["object"]["metadata"]
                 version = meta["resourceVersion"]

@@ -25,8 +25,9 @@ __all__ = ["SECRETS", "Api", "Server", "certificate_id", "now", "quiet_moment", 
 SECRETS = "/api/v1/namespaces/default/secrets"
 
 
-def now() -> str:
-    return datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+def now(offset_s: float = 0) -> str:
+    moment = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=offset_s)
+    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def quiet_moment() -> str:

@@ -132,7 +132,8 @@ def exchange(connection: socket.socket, kind: bytes, body: bytes) -> None:
 
 
 def main() -> None:
-    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    # A handler is not enough: it never runs if a thread that is just starting takes the signal while the main thread waits.
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     match sys.argv[1:]:
         case ["web"]:
             time.sleep(SLOW_START_S)
@@ -148,8 +149,10 @@ def main() -> None:
             for target in targets:
                 name, address = target.split("=")
                 threading.Thread(target=Client(*address.split(":")).run, args=(name, log), daemon=True).start()
-    stopping.wait()
+    signal.sigwait({signal.SIGTERM})
+
     # Clients with kept connections are told to leave.
+    stopping.set()
     time.sleep(2)
 
 

@@ -1,7 +1,6 @@
 """A cluster on the released data, and a record of its answers in which values that vary between runs are replaced by their meaning."""
 
 import contextlib
-import http.client
 import json
 import re
 import sys
@@ -13,6 +12,7 @@ from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 import launcher
+from http_client import Connection
 
 # The released membership has this port.
 PORT = 27443
@@ -44,10 +44,9 @@ class Session(contextlib.ExitStack):
     def send(self, request: str, body: Any = None, user: str = "") -> tuple[int, Any]:
         """`request` is a method and a path, which is below /reckon/v1/ unless it is absolute. A stream gives a list of its lines."""
         method, path = request.split()
-        headers = {"Content-Type": "application/json", "User-Agent": "check"} | ({"Impersonate-User": user} if user else {})
-        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", PORT, context=self.tls, timeout=90)) as connection:
-            connection.request(method, path if path[0] == "/" else f"/reckon/v1/{path}", None if body is None else json.dumps(body), headers)
-            response = connection.getresponse()
+        headers = {"User-Agent": "check"} | ({"Impersonate-User": user} if user else {})
+        with contextlib.closing(Connection(f"127.0.0.1:{PORT}", self.tls, limit_s=90)) as connection:
+            response = connection.open(method, path if path[0] == "/" else f"/reckon/v1/{path}", body, headers)
             data = response.readline() if "follow=true" in path else response.read()
         self.aliases[response.headers["Audit-Id"]] = f"<Audit-Id of {request.split('?')[0]}>"
         if response.headers["Content-Type"] != "application/json":
