@@ -1,4 +1,4 @@
-//! Runs of `register_check.py`, which checks real servers for linearizability under faults.
+//! Runs of `register_check.py`, which checks real servers under faults.
 
 use crate::harness::cluster::reckon;
 use crate::script::passes;
@@ -11,9 +11,21 @@ fn the_checker_names_planted_errors() {
 }
 
 #[test]
+#[ignore = "system"]
+fn acknowledged_writes_survive_ten_seconds_of_kills() {
+    passes(SCRIPT, &[reckon(), "--kill-loop", "--seconds=10"]);
+}
+
+#[test]
 #[ignore = "long"]
-fn full_requests_are_linearizable_under_faults() {
-    passes(SCRIPT, &[reckon(), "360", "1"]);
+fn full_acknowledged_writes_survive_a_minute_of_kills() {
+    passes(SCRIPT, &[reckon(), "--kill-loop", "--seconds=60"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_requests_are_linearizable_under_every_fault() {
+    passes(SCRIPT, &[reckon()]);
 }
 
 #[test]
@@ -33,5 +45,5 @@ fn check_upgrade(variable: &str) {
     let Some(released) = prerequisites::build("released", variable) else {
         return;
     };
-    passes(SCRIPT, &[reckon(), "240", "2", "--upgrade-from", &released]);
+    passes(SCRIPT, &[reckon(), "--seed=2", "--upgrade-from", &released]);
 }

@@ -12,6 +12,7 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from .objects import Collection, Version, collection_of
 from .record import (
     SELECTORS,
     Delete,
@@ -22,7 +23,6 @@ from .record import (
     Put,
     Record,
     Request,
-    Version,
     Watch,
     Write,
 )
@@ -40,6 +40,8 @@ class Anomaly(enum.Enum):
     STALE_LIST = "a list is older than what was seen before it began"
     FUTURE_LIST = "a list has a write that began after it ended"
     WRONG_WATCH = "a watch missed, repeated or invented an event"
+    WATCH_WENT_BACK = "a watch sent an event or a bookmark with an earlier revision"
+    MISSING_COLLECTION = "a list did not find its resource"
 
 
 @dataclass
@@ -96,11 +98,14 @@ class Checker:
     def __init__(self, requests: list[Request], order: list[Event]) -> None:
         self.verdict = Verdict()
         self.order = order
-        self.registers: dict[str, Register] = collections.defaultdict(Register)
+        self.registers: dict[Collection, dict[str, Register]] = collections.defaultdict(dict)
         # The revision of each write that has an event.
         self.applied: dict[Request, int] = {}
         self.explain_events(requests)
         self.timeline = Timeline(requests, self.applied)
+
+    def register(self, key: str) -> Register:
+        return self.registers[collection_of(key)].setdefault(key, Register())
 
     def explain_events(self, requests: list[Request]) -> None:
         candidates: dict[tuple[str, int | None], list[Write]] = collections.defaultdict(list)
@@ -109,7 +114,7 @@ class Checker:
                 candidates[request.key, request.expects].append(request)
         last_revision = 0
         for event in self.order:
-            register = self.registers[event.version.key]
+            register = self.register(event.version.key)
             before = register.states[-1]
             writes = candidates[event.version.key, before.version.revision if before else None]
             causes = [write for write in writes if write not in self.applied and explains(write, event)]
@@ -129,20 +134,23 @@ class Checker:
             yield Anomaly.LOST_WRITE
         if applied is not None and applied <= window.start:
             yield Anomaly.REORDERED_WRITE
-        possible = [version.revision if version else None for version in self.registers[write.key].during(window)]
+        possible = [version.revision if version else None for version in self.register(write.key).during(window)]
         if write.code == 409 and all(revision == write.expects for revision in possible):
             yield Anomaly.FALSE_CONFLICT
         if write.code == 404 and None not in possible:
             yield Anomaly.FALSE_NOT_FOUND
 
     def check_get(self, get: Get) -> Iterator[Anomaly]:
-        if get.code in (200, 404) and get.found not in self.registers[get.key].during(self.timeline.window(get)):
+        if get.code in (200, 404) and get.found not in self.register(get.key).during(self.timeline.window(get)):
             yield Anomaly.WRONG_GET
 
     def check_list(self, request: List) -> Iterator[Anomaly]:
+        if request.code == 404:
+            yield Anomaly.MISSING_COLLECTION
         if not request.has_succeeded or request.revision is None:
             return
-        states = (register.at(request.revision) for register in self.registers.values())
+
+        states = (register.at(request.revision) for register in self.registers[request.collection].values())
         if request.found != sorted(state.version for state in states if state and SELECTORS[request.selector](state.labels)):
             yield Anomaly.WRONG_LIST
         window = self.timeline.window(request)
@@ -168,9 +176,15 @@ class Checker:
             self.verdict.add(anomaly, request)
 
     def check_watch(self, watch: Watch) -> None:
-        for seen, expected in itertools.zip_longest(watch.seen, notifications(self.order, watch.selector)):
+        name = f"{watch.collection.kind} {watch.selector}"
+        for earlier, later in itertools.pairwise(watch.positions):
+            if later < earlier:
+                self.verdict.add(Anomaly.WATCH_WENT_BACK, f"{name}: {later} after {earlier}")
+
+        order = [event for event in self.order if collection_of(event.version.key) == watch.collection]
+        for seen, expected in itertools.zip_longest(watch.seen, notifications(order, watch.selector)):
             if seen != expected:
-                self.verdict.add(Anomaly.WRONG_WATCH, f"{watch.selector}: {seen} in place of {expected}")
+                self.verdict.add(Anomaly.WRONG_WATCH, f"{name}: {seen} in place of {expected}")
                 return
 
 

@@ -1,148 +1,108 @@
-"""Servers in network namespaces of their own, with a firewall each, and the HTTPS connections to them."""
+"""The servers of one cluster: their membership, their status and the connections to them."""
 
 import contextlib
-import http.client
-import json
-import signal
-import ssl
-import subprocess
-from collections.abc import Iterable, Iterator
+import shutil
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import launcher
+from http_client import Connection, Response
 from outages.machines import Failure, shell, until
 
-from .record import NO_RESPONSE
+from .objects import revision_of
+from .server import Server, check_running
 
-PORT = 6443
 # Longer than a server takes to refuse a request when it has no majority.
 REQUEST_LIMIT_S = 7
-NETWORK_ERRORS = (OSError, ValueError, http.client.HTTPException)
-
-
-class Response(NamedTuple):
-    code: int
-    body: Any
-
-
-class Server:
-    def __init__(self, folder: Path, number: int, program: Path) -> None:
-        self.name = f"s{number}"
-        self.ip = f"10.0.0.{number}"
-        self.program = program
-        self.data = folder / self.name
-        self.log = folder / f"{self.name}.log"
-        self.flags: list[str] = []
-        self.cleanup = contextlib.ExitStack()
-        self.enter = ["nsenter", f"--net=/run/netns/{self.name}"]
-        shell(f"ip netns add {self.name}; ip link add {self.name} type veth peer name eth0 netns {self.name}; ip link set {self.name} master lan up")
-        shell(f"ip link set lo up; ip address add {self.ip}/24 dev eth0; ip link set eth0 up", "", *self.enter)
-        self.firewall("add table ip faults; add chain ip faults input { type filter hook input priority 0; }")
-
-    def start(self) -> None:
-        command = f"""{self.program} server --name={self.name} --data-dir={self.data} --listen={self.ip}:{PORT} --advertise={self.ip}:{PORT}
-            --archive=file://{self.data.parent}/archive --election-timeout=1500"""
-        running = launcher.running(self.log, *self.enter, *command.split(), *self.flags, stop_with=signal.SIGKILL)
-        self.process: subprocess.Popen[bytes] = self.cleanup.enter_context(running)
-
-    def stop(self, number: int = signal.SIGKILL) -> None:
-        self.process.send_signal(number)
-        self.process.wait(launcher.STOP_LIMIT_S)
-        self.cleanup.close()
-
-    def reckon(self, words: str) -> str:
-        """Runs a command of this server's release against it, from outside its namespace."""
-        return shell(f"KUBECONFIG={self.data}/admin.kubeconfig {self.program} {words}")
-
-    def firewall(self, commands: str) -> None:
-        shell(f"nft '{commands}'", "", *self.enter)
-
-    def drop(self, sources: Iterable["Server"], match: str = "") -> None:
-        """Drops the matching packets that come from these servers."""
-        addresses = ", ".join(source.ip for source in sources)
-        self.firewall(f"add rule ip faults input ip saddr {{ {addresses} }} {match} drop")
-
-    def heal(self) -> None:
-        self.firewall("flush chain ip faults input")
-
-
-class Connection:
-    """Stays open between requests, and opens again after a failure."""
-
-    def __init__(self, server: Server, tls: ssl.SSLContext, limit_s: float) -> None:
-        self.server = server
-        self.https = http.client.HTTPSConnection(server.ip, PORT, context=tls, timeout=limit_s)
-
-    def request(self, method: str, path: str, body: object = None) -> Response:
-        try:
-            self.https.request(method, path, json.dumps(body).encode() if body else None, {"Content-Type": "application/json"})
-            response = self.https.getresponse()
-            text = response.read()
-            return Response(response.status, json.loads(text) if text.startswith(b"{") else text)
-        except NETWORK_ERRORS:
-            self.close()
-            return Response(NO_RESPONSE, None)
-
-    def stream(self, path: str) -> Iterator[Any]:
-        """The lines of a watch, until it ends for any reason."""
-        with contextlib.suppress(*NETWORK_ERRORS), contextlib.closing(self):
-            self.https.request("GET", path)
-            response = self.https.getresponse()
-            if response.status == 200:
-                yield from map(json.loads, response)
-
-    def close(self) -> None:
-        self.https.close()
+# The time for the cluster to become whole after a fault.
+RECOVERY_LIMIT_S = 90
 
 
 class Cluster:
-    def __init__(self, folder: Path, program: Path, cleanup: contextlib.ExitStack) -> None:
-        """Starts three servers."""
+    def __init__(self, folder: Path, program: Path, flags: list[str], cleanup: contextlib.ExitStack) -> None:
+        """Starts three servers. Every server gets `flags`."""
         self.folder = folder
+        self.flags = flags
         self.cleanup = cleanup
         self.members: list[Server] = []
         self.machines = 0
         shell("ip link add lan address 02:00:00:00:01:00 type bridge; ip address add 10.0.0.254/24 dev lan; ip link set lan up")
-        first = self.start_server(program, "--init")
+
+        first = self.add_machine(program)
+        first.flags = [*flags, "--init"]
+        first.start()
         until("the first server's files", lambda: shell(f"cd {first.data}; cp -v server-token admin.kubeconfig pki/recovery.key {folder}"))
         self.tls = launcher.client_tls(folder / "admin.kubeconfig")
-        self.admit(first)
-        for _ in range(2):
-            self.join(first)
+        self.wait_until_voter(first)
+        self.members.append(first)
 
-    def start_server(self, program: Path, *flags: str) -> Server:
+        for _ in range(2):
+            self.add_server(first)
+
+    def add_machine(self, program: Path) -> Server:
         self.machines += 1
         server = Server(self.folder, self.machines, program)
-        server.flags = list(flags)
         self.cleanup.enter_context(server.cleanup)
-        server.start()
         return server
 
-    def admit(self, server: Server) -> None:
-        until(f"{server.name} to vote", lambda: self.status(server).get("role") in ("leader", "follower"))
-        self.wait_until_ready(server)
+    def add_server(self, through: Server) -> Server:
+        server = self.add_machine(through.program)
+        self.join(server, through)
         self.members.append(server)
-
-    def join(self, through: Server) -> Server:
-        server = self.start_server(through.program, f"--join=https://{through.ip}:{PORT}", f"--token-file={self.folder}/server-token")
-        self.admit(server)
         return server
+
+    def join(self, server: Server, through: Server) -> None:
+        server.flags = [*self.flags, f"--join=https://{through.address}", f"--token-file={self.folder}/server-token"]
+        server.start()
+        self.wait_until_voter(server)
+
+    def remove(self, server: Server, through: Server) -> None:
+        def is_removed() -> bool:
+            # An earlier attempt can have succeeded without a response.
+            with contextlib.suppress(Failure):
+                through.reckon(f"member remove {server.name}")
+            return server.name not in through.reckon("member list").split()
+
+        until(f"the removal of {server.name}", is_removed, RECOVERY_LIMIT_S)
+
+    def replace(self, server: Server) -> None:
+        """Removes a stopped server, and joins it again under its name with an empty data directory."""
+        self.remove(server, next(other for other in self.members if other is not server))
+        shutil.rmtree(server.data)
+        self.join(server, self.leader())
 
     def connect(self, server: Server, limit_s: float = REQUEST_LIMIT_S) -> Connection:
-        return Connection(server, self.tls, limit_s)
+        return Connection(server.address, self.tls, limit_s)
 
-    def request(self, server: Server, method: str, path: str, body: object = None) -> Response:
+    def request(self, server: Server, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None) -> Response:
         with contextlib.closing(self.connect(server)) as connection:
-            return connection.request(method, path, body)
+            return connection.request(method, path, body, headers)
+
+    def get(self, server: Server, path: str) -> Any:
+        response = self.request(server, "GET", path)
+        if response.code != 200:
+            raise Failure(f"failed to get {path} from {server.name}: {response}")
+        return response.body
+
+    def create(self, path: str, document: Any) -> int:
+        """Creates an object that is no register, and returns its revision."""
+        server = self.members[0]
+        name = document["metadata"]["name"]
+        until(f"the creation of {name}", lambda: self.request(server, "POST", path, document).code in (201, 409))
+        return revision_of(self.get(server, f"{path}/{name}"))
 
     def status(self, server: Server) -> Any:
         """Empty if the server does not answer."""
         response = self.request(server, "GET", "/reckon/v1/status")
         return response.body if response.code == 200 else {}
 
-    def wait_until_ready(self, server: Server) -> None:
-        until(f"{server.name} to be ready", lambda: self.request(server, "GET", "/readyz").code == 200)
+    def is_ready(self, server: Server) -> bool:
+        return self.request(server, "GET", "/readyz").code == 200
+
+    def wait_until_voter(self, server: Server) -> None:
+        until(f"{server.name} to vote", lambda: self.status(server).get("role") in ("leader", "follower"))
+        until(f"{server.name} to be ready", lambda: self.is_ready(server))
 
     def leader(self) -> Server:
         terms: dict[Server, int] = {}
@@ -154,18 +114,9 @@ class Cluster:
                     terms[server] = status["term"]
             return bool(terms)
 
-        until("a leader", find_leaders)
+        until("a leader", find_leaders, RECOVERY_LIMIT_S)
         return max(terms, key=terms.__getitem__)
 
     def check_running(self) -> None:
         for server in self.members:
-            if server.process.poll() is not None:
-                raise Failure(f"{server.name} has exited with {server.process.returncode}")
-
-
-def cut(some: list[Server], others: list[Server]) -> None:
-    """Drops all packets between two groups."""
-    for server in some:
-        server.drop(others)
-    for server in others:
-        server.drop(some)
+            check_running(server)

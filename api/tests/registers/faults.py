@@ -1,23 +1,21 @@
-"""The faults, and the order in which a seed draws them. Each leaves a majority that must take writes, and is undone when its block ends."""
+"""The faults. Each is undone when its scene ends, and all but those that say otherwise leave a majority that must take writes."""
 
 import concurrent.futures
 import contextlib
 import random
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from outages.machines import Failure, until
 
-from .cluster import PORT, Server, cut
+from .cluster import RECOVERY_LIMIT_S
+from .damage import FileType, damage_and_replace
+from .server import PORT, Server, cut, kill
 from .workload import Workload
 
-# The time for a majority to take a write during a fault, and for each server afterwards.
-FAILOVER_LIMIT_S = 50
-RECOVERY_LIMIT_S = 90
-# A fault lasts so long after the first write.
-HOLD_S = 5
+HOUR_S = 3_600
 
 
 @dataclass
@@ -30,6 +28,16 @@ class Scene:
     # What to do when the majority has taken a write, and when the fault ends.
     after_failover: contextlib.ExitStack
     undo: contextlib.ExitStack
+    has_majority: bool = True
+
+    def kill(self, servers: list[Server]) -> None:
+        kill(servers)
+        for server in servers:
+            self.undo.callback(server.start)
+
+    def pause(self, server: Server) -> None:
+        server.process.send_signal(signal.SIGSTOP)
+        self.undo.callback(server.process.send_signal, signal.SIGCONT)
 
 
 Fault = Callable[[Scene], None]
@@ -57,6 +65,16 @@ def drop_calls_from_leader(scene: Scene) -> None:
         follower.drop([scene.leader], f"tcp dport {PORT}")
 
 
+def drop_calls_to_follower(scene: Scene) -> None:
+    scene.followers[0].drop([scene.leader, *scene.followers[1:]], f"tcp dport {PORT}")
+
+
+def lose_a_fifth_of_packets(scene: Scene) -> None:
+    servers = [scene.leader, *scene.followers]
+    for server in servers:
+        server.drop((other for other in servers if other is not server), "numgen random mod 5 0")
+
+
 def bridge(scene: Scene) -> None:
     """The leader reaches only one follower, which reaches all."""
     cut([scene.leader], scene.followers[1:])
@@ -74,15 +92,20 @@ def star(scene: Scene) -> None:
 
 
 def pause_leader(scene: Scene) -> None:
+    """Its kernel still accepts connections, so it wakes to the others' queued messages."""
+    scene.pause(scene.leader)
+
+
+def pause_and_isolate_leader(scene: Scene) -> None:
     """The leader wakes after the others have taken a write, and finds a read that it must not answer from its own state."""
-    workload = scene.workload
-    connection = scene.undo.enter_context(contextlib.closing(workload.cluster.connect(scene.leader)))
-    connection.request("GET", "/livez")
-    scene.leader.process.send_signal(signal.SIGSTOP)
+    reader = scene.workload.client(scene.leader, "waiting reader")
+    scene.undo.callback(reader.connection.close)
+    reader.connection.request("GET", "/livez")
+    scene.pause(scene.leader)
     cut([scene.leader], scene.followers)
 
     def wake() -> None:
-        read = workload.threads.submit(workload.list_latest, connection, random.Random(workload.seed))
+        read = scene.workload.threads.submit(reader.list_latest)
         time.sleep(0.5)
         scene.leader.process.send_signal(signal.SIGCONT)
         read.result()
@@ -90,18 +113,40 @@ def pause_leader(scene: Scene) -> None:
     scene.after_failover.callback(wake)
 
 
+def pause_follower_and_kill_leader(scene: Scene) -> None:
+    scene.has_majority = False
+    scene.pause(scene.followers[0])
+    time.sleep(3)
+    scene.kill([scene.leader])
+
+
 def kill_leader(scene: Scene) -> None:
-    scene.leader.stop()
-    scene.undo.callback(scene.leader.start)
+    scene.kill([scene.leader])
+
+
+def kill_follower(scene: Scene) -> None:
+    scene.kill(scene.followers[:1])
+
+
+def kill_two(scene: Scene) -> None:
+    scene.has_majority = False
+    scene.kill(scene.choices.sample([scene.leader, *scene.followers], 2))
 
 
 def kill_all(scene: Scene) -> None:
-    servers = [scene.leader, *scene.followers]
-    for server in servers:
-        server.process.kill()
-    for server in servers:
-        server.stop()
-        server.start()
+    scene.has_majority = False
+    scene.kill([scene.leader, *scene.followers])
+
+
+def advance_leader_clock_by_a_month(scene: Scene) -> None:
+    scene.leader.clock.set(30 * 24 * HOUR_S)
+
+
+def skew_clocks_and_kill_leader(scene: Scene) -> None:
+    ahead, behind = scene.followers
+    ahead.clock.set(2 * HOUR_S)
+    behind.clock.set(-2 * HOUR_S)
+    scene.kill([scene.leader])
 
 
 def transfer_leadership(scene: Scene) -> None:
@@ -112,29 +157,43 @@ def transfer_leadership(scene: Scene) -> None:
         transfer(server)
 
 
+def replace_leader(scene: Scene) -> None:
+    kill([scene.leader])
+    scene.workload.cluster.replace(scene.leader)
+
+
+def damage_follower_log(scene: Scene) -> None:
+    damage_and_replace(scene.workload.cluster, scene.followers[0], FileType.LOG_SEGMENT)
+
+
+def damage_leader_blob(scene: Scene) -> None:
+    damage_and_replace(scene.workload.cluster, scene.leader, FileType.BLOB)
+
+
+def damage_follower_table(scene: Scene) -> None:
+    damage_and_replace(scene.workload.cluster, scene.followers[0], FileType.TABLE)
+
+
 def add_server(scene: Scene) -> None:
-    scene.workload.add_clients(scene.workload.cluster.join(scene.leader))
+    scene.workload.add_clients(scene.workload.cluster.add_server(scene.leader))
 
 
 def kill_leader_during_removal(scene: Scene) -> None:
     cluster = scene.workload.cluster
     removed = scene.followers[0]
 
-    def remove() -> None:
-        # The kill can interrupt the command, and a repetition can find the server gone.
+    def begin_removal() -> None:
+        # The kill can interrupt the command.
         with contextlib.suppress(Failure):
             scene.leader.reckon(f"member remove {removed.name}")
 
-    def is_removed() -> bool:
-        remove()
-        return removed.name not in scene.leader.reckon("member list").split()
-
     with concurrent.futures.ThreadPoolExecutor() as threads:
-        threads.submit(remove)
+        threads.submit(begin_removal)
         time.sleep(scene.choices.uniform(0, 1))
-        scene.leader.stop()
+        kill([scene.leader])
         scene.leader.start()
-    until(f"the removal of {removed.name}", is_removed, RECOVERY_LIMIT_S)
+
+    cluster.remove(removed, scene.leader)
     cluster.members.remove(removed)
     removed.stop()
 
@@ -145,42 +204,20 @@ OF_THREE: list[Fault] = [
     drop_packets_from_leader,
     drop_calls_to_leader,
     drop_calls_from_leader,
+    drop_calls_to_follower,
+    lose_a_fifth_of_packets,
     bridge,
     pause_leader,
+    pause_and_isolate_leader,
+    pause_follower_and_kill_leader,
     kill_leader,
+    kill_follower,
+    kill_two,
     kill_all,
+    advance_leader_clock_by_a_month,
+    skew_clocks_and_kill_leader,
     transfer_leadership,
 ]
-OF_FIVE: list[Fault] = [isolate_pair, bridge, star, pause_leader]
-
-
-def schedule(choices: random.Random, changes_members: bool) -> Iterator[Fault]:
-    """Never ends."""
-    while True:
-        yield from choices.sample(OF_THREE, len(OF_THREE))
-        if changes_members:
-            yield from [add_server] * 2
-            yield from choices.sample(OF_FIVE, len(OF_FIVE))
-            yield from [kill_leader_during_removal] * 2
-
-
-def inject(fault: Fault, workload: Workload, choices: random.Random) -> None:
-    cluster = workload.cluster
-    leader = cluster.leader()
-    followers = [server for server in cluster.members if server is not leader]
-    choices.shuffle(followers)
-    print(f"{time.strftime('%T')} {fault.__name__}: {leader.name} leads {len(cluster.members)} servers", flush=True)
-    with contextlib.ExitStack() as undo:
-        with contextlib.ExitStack() as after_failover:
-            fault(Scene(workload, choices, leader, followers, after_failover, undo))
-            workload.wait_for_write(cluster.members, FAILOVER_LIMIT_S)
-        time.sleep(HOLD_S)
-    for server in cluster.members:
-        server.heal()
-    wait_for_recovery(workload)
-
-
-def wait_for_recovery(workload: Workload) -> None:
-    workload.cluster.check_running()
-    for server in workload.cluster.members:
-        workload.wait_for_write([server], RECOVERY_LIMIT_S)
+# These too need three servers, and each joins one of them again.
+REPLACEMENTS: list[Fault] = [replace_leader, damage_follower_log, damage_leader_blob, damage_follower_table]
+OF_FIVE: list[Fault] = [isolate_pair, bridge, star, pause_and_isolate_leader]

@@ -1,26 +1,23 @@
-"""What the clients and the watches have seen. A register is a ConfigMap, and each write gives it a value that no other write has."""
+"""What the clients and the watches have seen. Each write gives its register a value that no other write has."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-Labels = dict[str, str]
+from http_client import NO_RESPONSE
 
-KEYS = [f"r{number}" for number in range(8)]
+from .objects import Collection, Labels, Version
+
+EVERYTHING = ""
 SELECTORS: dict[str, Callable[[Labels], bool]] = {
-    "reg": lambda labels: True,
+    EVERYTHING: lambda labels: True,
+    "reg": lambda labels: "reg" in labels,
     "tier=a": lambda labels: labels.get("tier") == "a",
     "tier in (a,b),zone": lambda labels: labels.get("tier") in ("a", "b") and "zone" in labels,
     "zone=": lambda labels: labels.get("zone") == "",
     "reg,tier notin (a),!zone": lambda labels: labels.get("tier") != "a" and "zone" not in labels,
 }
-NO_RESPONSE = 0
-
-
-class Version(NamedTuple):
-    key: str
-    revision: int
-    value: str
+LABEL_SELECTORS = [selector for selector in SELECTORS if selector != EVERYTHING]
 
 
 class Event(NamedTuple):
@@ -59,8 +56,8 @@ class Write(Request):
 
     @property
     def may_apply(self) -> bool:
-        """A write that timed out or got a server error has an unknown outcome."""
-        return not 400 <= self.code < 500
+        """A write that timed out or got a server error has an unknown outcome, but 503 and 507 promise that nothing was written."""
+        return not 400 <= self.code < 500 and self.code not in (503, 507)
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -82,6 +79,7 @@ class Get(Request):
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class List(Request):
+    collection: Collection
     selector: str
     # With resourceVersion=0. That such lists are found to be stale shows that the checker can notice it.
     may_be_stale: bool = False
@@ -98,8 +96,11 @@ class Notification(NamedTuple):
 class Watch:
     """One watch from the first revision on, which resumes on any server."""
 
+    collection: Collection
     selector: str
     seen: list[Notification] = field(default_factory=list)
+    # The revision of each event and bookmark.
+    positions: list[int] = field(default_factory=list)
 
 
 @dataclass

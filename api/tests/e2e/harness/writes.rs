@@ -85,7 +85,7 @@ impl Writes {
     }
 
     /// How many were acknowledged so far.
-    pub fn count(&self) -> usize {
+    fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
 
