@@ -20,6 +20,8 @@ AUDIT_RULES: list[Json] = [{"level": "None", "resources": [{"group": "", "resour
 ACTS_BEFORE_THE_MIRROR = 6
 # An author arrives by the audit log, after the change.
 AUTHORS_DELAY_S = 8
+# A killed mirror dates its gap from the last heartbeat that it saved. It has one every 2 s, saves every 2 s, and holds changes for 0.6 s.
+UNSAVED_S = 6
 
 
 class History:
@@ -61,8 +63,7 @@ class History:
         if not sort.startswith("kill"):
             self.act(sort, is_mirrored=True)
             return
-        # A mirror that is killed does not know when it last heard of its source, and so dates its gap from its last record.
-        last_heard = next((it.after for it in reversed(self.record.acts) if it.verb == "update"), "")
+        earliest_gap = now(offset_s=-UNSAVED_S)
         self.peer.kill_mirror()
         for _ in range(self.rng.choice([1, 3])):
             self.act("patch", is_mirrored=False)
@@ -72,7 +73,7 @@ class History:
                 time.sleep(1)
         self.peer.start_mirror(*FLAGS)
         time.sleep(2)
-        self.record.holes.append(Hole(("update",), last_heard, now()))
+        self.record.holes.append(Hole(("update",), earliest_gap, now()))
         self.moments.append(quiet_moment())
 
     def judge_a_search(self) -> str:
