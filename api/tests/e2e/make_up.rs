@@ -59,7 +59,7 @@ fn make_up_decides_before_it_builds_and_asks_for_sudo_only_if_that_can_help() {
             "echo the reason; exit ${CHECK:-0}",
         ),
         (".ci/sudo", "echo password; exit ${PASSWORD:-0}"),
-        (".ci/packages", "echo packages; exit ${PACKAGES:-0}"),
+        (".ci/packages", "echo $1 packages; exit ${PACKAGES:-0}"),
         (".ci/fetch", "[ $1 = containerd ]"),
         ("bin/sudo", r#"CHECK=${AS_ROOT:-0} SUDO=sudo exec "$@""#),
         ("bin/make", "echo $1"),
@@ -76,11 +76,11 @@ fn make_up_decides_before_it_builds_and_asks_for_sudo_only_if_that_can_help() {
         "up --agents 0 --simulated-nodes 3",
     );
     for (variables, flags, before_the_build, started) in [
-        ("", "", &["packages"][..], real),
+        ("", "", &["build packages", "run packages"][..], real),
         (
             "CHECK=2",
             "",
-            &["password", "packages"],
+            &["password", "build packages", "run packages"],
             &format!("sudo {real}"),
         ),
         ("CHECK=1", "", &["(the reason)"], simulated),
@@ -99,7 +99,7 @@ fn make_up_decides_before_it_builds_and_asks_for_sudo_only_if_that_can_help() {
         (
             "PACKAGES=1",
             "",
-            &["packages", "could not be installed"],
+            &["build packages", "could not be installed"],
             simulated,
         ),
         (
