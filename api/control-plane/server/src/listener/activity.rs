@@ -34,10 +34,6 @@ impl Activity {
         InFlight(self.clone())
     }
 
-    pub fn in_flight(&self) -> usize {
-        self.lock().in_flight
-    }
-
     /// Waits for `timeout`, and tells whether any request has come.
     pub async fn has_request_within(&self, timeout: Duration) -> bool {
         sleep(timeout).await;

@@ -6,12 +6,10 @@
 use super::activity::Activity;
 use super::allowance::Allowance;
 use super::body::ResponseBody;
-use super::coalesce::coalesced;
 use super::peer::Peer;
 use super::{Drain, Limits, Listener, Socket, is_agent, route};
 use apiserver::LongRunning;
 use apiserver::request::Caller;
-use futures::FutureExt;
 use futures::future::OptionFuture;
 use http::Request;
 use http_body::Body;
@@ -41,8 +39,6 @@ const HEADER_BYTES_MAX: u32 = 1 << 20;
 /// for a stream, and a URL has at most 64 KiB.
 const UNCERTIFIED_WINDOW_BYTES: u32 = 256 << 10;
 const UNCERTIFIED_HEADER_BYTES_MAX: u32 = 128 << 10;
-/// With fewer requests in flight, waiting for their frames costs more than it saves. HTTP/1 never has as many.
-const COALESCED_REQUESTS_MIN: usize = 4;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -115,60 +111,53 @@ pub(super) async fn serve(
             }))
         }
     });
-    let (stream, flusher) = coalesced(stream);
-    let counted = activity.clone();
-    let is_busy = move || counted.in_flight() >= COALESCED_REQUESTS_MIN;
     let http = builder
         .serve_connection_with_upgrades(TokioIo::new(stream), service)
         .into_owned();
-    let until_closed = async move {
-        let mut http = pin!(http);
-        let idle = async {
-            let timeout = limits.first_request_timeout;
-            match (activity.has_request_within(timeout).await, &peer) {
-                (false, _) => {}
-                (true, None) => activity.idle_for(limits.idle_timeout).await,
-                // A peer's connection for large messages is idle for hours and must not close under the next one.
-                (true, Some(_)) => pending().await,
-            }
-        };
-        let closing = async {
-            tokio::select! {
-                biased;
-                ended = http.as_mut() => return ended.err(),
-                () = idle => {}
-                () = draining.cancelled() => {}
-                Some(()) = OptionFuture::from(used_up) => {}
-            }
-            http.as_mut().graceful_shutdown();
-            let still_idle = async {
-                sleep(limits.close_timeout).await;
-                activity.idle_for(limits.close_timeout).await;
-            };
-            tokio::select! {
-                biased;
-                ended = http => ended.err(),
-                () = still_idle => None,
-            }
-        };
-        let identity_changed = async {
-            match &peer {
-                Some(peer) => peer.changed(&replica).await,
-                None => pending().await,
-            }
+
+    let mut http = pin!(http);
+    let idle = async {
+        let timeout = limits.first_request_timeout;
+        match (activity.has_request_within(timeout).await, &peer) {
+            (false, _) => {}
+            (true, None) => activity.idle_for(limits.idle_timeout).await,
+            // A peer's connection for large messages is idle for hours and must not close under the next one.
+            (true, Some(_)) => pending().await,
+        }
+    };
+    let closing = async {
+        tokio::select! {
+            biased;
+            ended = http.as_mut() => return ended.err(),
+            () = idle => {}
+            () = draining.cancelled() => {}
+            Some(()) = OptionFuture::from(used_up) => {}
+        }
+        http.as_mut().graceful_shutdown();
+        let still_idle = async {
+            sleep(limits.close_timeout).await;
+            activity.idle_for(limits.close_timeout).await;
         };
         tokio::select! {
             biased;
-            error = closing => if let Some(error) = error {
-                // A client that goes away is no error.
-                tracing::debug!(remote = %address, %error, "connection ended");
-            },
-            () = evicted => tracing::debug!(remote = %address, "evicted a connection"),
-            () = identity_changed => {}
+            ended = http => ended.err(),
+            () = still_idle => None,
         }
     };
-    if let Err(error) = flusher.drive(until_closed.boxed(), is_busy).await {
-        tracing::debug!(remote = %address, %error, "connection ended");
+    let identity_changed = async {
+        match &peer {
+            Some(peer) => peer.changed(&replica).await,
+            None => pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        error = closing => if let Some(error) = error {
+            // A client that goes away is no error.
+            tracing::debug!(remote = %address, %error, "connection ended");
+        },
+        () = evicted => tracing::debug!(remote = %address, "evicted a connection"),
+        () = identity_changed => {}
     }
 }
 

@@ -7,7 +7,6 @@ mod activity;
 mod allowance;
 mod body;
 mod browser;
-mod coalesce;
 mod connection;
 mod drain;
 mod limits;
