@@ -25,15 +25,7 @@ pub(super) async fn serve(
     let (kind, force) = (&target.kind, call.query.flag("force"));
     let (sent, warnings) = decode(schema, Body::Yaml(&call.body), options.validation)?;
     body::check_name(target, &sent)?;
-    let errors = scale::validate(&sent);
-    if !errors.is_empty() {
-        return Err(StatusError::invalid(
-            "autoscaling",
-            "Scale",
-            &target.name,
-            &errors,
-        ));
-    }
+    super::subresources::validate_scale(target, &sent)?;
     // Decoding drops a count of 0, which here differs from none.
     let has_count =
         yaml::parse(&call.body).is_ok_and(|(raw, _)| !raw["spec"]["replicas"].is_null());

@@ -113,6 +113,20 @@ fn patched_scale(
     Ok((scale, warnings))
 }
 
+pub(super) fn validate_scale(target: &Target, asked: &Value) -> Result<(), StatusError> {
+    let errors = scale::validate(asked);
+    if errors.is_empty() {
+        return Ok(());
+    }
+
+    Err(StatusError::invalid(
+        "autoscaling",
+        "Scale",
+        &target.name,
+        &errors,
+    ))
+}
+
 /// The object with the replicas of a Scale, whose `resourceVersion` and `uid` become the write's preconditions.
 fn scaled(
     target: &Target,
@@ -120,15 +134,7 @@ fn scaled(
     asked: &Value,
     warnings: Vec<String>,
 ) -> Result<Updated, StatusError> {
-    let errors = scale::validate(asked);
-    if !errors.is_empty() {
-        return Err(StatusError::invalid(
-            "autoscaling",
-            "Scale",
-            &target.name,
-            &errors,
-        ));
-    }
+    validate_scale(target, asked)?;
 
     let mut new = old.clone();
     scale::apply(&target.kind, asked, &mut new)?;
