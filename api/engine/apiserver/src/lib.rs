@@ -22,6 +22,7 @@ mod history_memory;
 mod memory;
 mod metrics;
 pub mod node_streams;
+mod parallel;
 mod pod_rows;
 pub mod registry;
 pub mod request;

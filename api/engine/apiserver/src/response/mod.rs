@@ -7,6 +7,7 @@
 pub(crate) use crate::errors;
 mod buffered;
 mod decoded_list;
+mod gzip;
 mod json_list;
 pub(crate) mod metadata_list;
 pub(crate) mod pretty;
@@ -22,7 +23,8 @@ use crate::request::negotiate::{Accept, Encoding, Form};
 use bytes::Bytes;
 use encoding::yaml;
 use eventstore::Object;
-use flate2::{Compression, write::GzEncoder};
+use futures::StreamExt;
+use gzip::Gzipped;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
@@ -36,7 +38,6 @@ use schema::protobuf::{self, Encoder};
 use seams::blocking;
 use serde::Serialize;
 use serde_json::Value;
-use std::io::Write;
 use std::sync::Arc;
 use types::error::StatusError;
 
@@ -312,7 +313,7 @@ impl Reply {
             Content::Bytes(bytes) if gzip && bytes.len() > GZIP_FROM_BYTES => {
                 insert(&mut headers, header::CONTENT_ENCODING.as_str(), "gzip");
                 // The compressed body keeps the original, which is counted against its user's memory.
-                holding(full(compress([bytes.clone()])), bytes)
+                holding(full(compress(&bytes)), bytes)
             }
             Content::Bytes(bytes) => full(bytes),
             Content::List(pieces) => list_body(
@@ -395,12 +396,18 @@ fn list_body(
     pieces: Box<dyn Iterator<Item = Bytes> + Send>,
     headers: &mut HeaderMap,
 ) -> Body {
-    if gzip {
-        insert(headers, header::CONTENT_ENCODING.as_str(), "gzip");
-        return full(compress(pieces));
+    if !gzip {
+        let frames = pieces.map(|piece| Ok(Frame::data(piece)));
+        return StreamBody::new(futures::stream::iter(frames)).boxed_unsync();
     }
-    let frames = pieces.map(|piece| Ok(Frame::data(piece)));
-    StreamBody::new(futures::stream::iter(frames)).boxed_unsync()
+
+    insert(headers, header::CONTENT_ENCODING.as_str(), "gzip");
+    // Compressed pieces are so small that the connection would take a whole list without a pause, and send nothing meanwhile.
+    let frames = futures::stream::iter(Gzipped::new(pieces)).filter_map(|piece| async {
+        tokio::task::yield_now().await;
+        (!piece.is_empty()).then(|| Ok(Frame::data(piece)))
+    });
+    StreamBody::new(frames).boxed_unsync()
 }
 
 fn insert(headers: &mut HeaderMap, name: &'static str, value: &str) {
@@ -418,14 +425,7 @@ pub(crate) fn through<T>(objects: usize, work: impl FnOnce() -> T) -> T {
     }
 }
 
-fn compress(pieces: impl IntoIterator<Item = Bytes>) -> Bytes {
-    blocking(|| {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        // Writing into memory does not fail.
-        let written = pieces
-            .into_iter()
-            .try_for_each(|piece| encoder.write_all(&piece));
-        debug_assert!(written.is_ok());
-        encoder.finish().unwrap_or_default().into()
-    })
+fn compress(bytes: &Bytes) -> Bytes {
+    let pieces = Gzipped::new([bytes.clone()].into_iter());
+    blocking(|| Vec::from_iter(pieces).concat().into())
 }

@@ -22,6 +22,7 @@ pub use keyring::{Keyring, KeyringHeader};
 pub use sealed::{generation_of, is_sealed};
 pub use wrapping::{KeyWrapper, Provider, WrappedKey, Wrappers};
 
+use crate::parallel;
 use admission::write::Sealer;
 use eventstore::{Expectation, Key, Object, View};
 use records::{Shred, State};
@@ -31,7 +32,7 @@ use serde_json::Value;
 use std::sync::{Arc, PoisonError, RwLock};
 use types::error::StatusError;
 
-/// A longer page is opened off the runtime's worker.
+/// A longer page is opened off the runtime's worker, on all cores that are free.
 const MAX_OPENED_INLINE: usize = 100;
 const STARTING: &str = "the encryption of Secrets is being set up";
 
@@ -148,17 +149,18 @@ impl Secrets {
         if objects.first().is_none_or(|it| it.key.resource != SECRETS) {
             return Ok(());
         }
-        let is_long = objects.len() > MAX_OPENED_INLINE;
-        let mut open = || -> Result<(), OpenError> {
-            for object in objects.iter_mut() {
-                *object = self.open(object)?;
-            }
-            Ok(())
+
+        let open = |object: &Arc<Object>| self.open(object);
+        let opened = if objects.len() > MAX_OPENED_INLINE {
+            seams::blocking(|| parallel::map(objects, open))
+        } else {
+            objects.iter().map(open).collect()
         };
-        match is_long {
-            true => seams::blocking(open),
-            false => open(),
+
+        for (object, opened) in objects.iter_mut().zip(opened) {
+            *object = opened?;
         }
+        Ok(())
     }
 
     /// The same for an object as JSON, which an error leaves unchanged.
