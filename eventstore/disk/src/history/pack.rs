@@ -9,7 +9,7 @@ use crate::history::published::Published;
 use crate::history::record::{
     Packed, Versioned, content_of, seal_number, seal_packed, unseal_packed,
 };
-use crate::history::unpack::{MAX_DEPTH, Unpacked};
+use crate::history::unpack::{JustPacked, MAX_DEPTH, Unpacked};
 use crate::history::{delta, layout};
 use bytes::Bytes;
 use eventstore::{ChangeRecord, Key};
@@ -173,7 +173,10 @@ impl Step<'_> {
             Unpacked {
                 revision,
                 content: content.clone(),
-                replaced_by: Some(record.revision),
+                packed: Some(JustPacked {
+                    depth: packed.depth,
+                    replaced_by: record.revision,
+                }),
             },
         );
         let base = Base {
@@ -188,18 +191,25 @@ impl Step<'_> {
     /// The version that the one at `revision` replaced, if it can be a base.
     fn predecessor(&self, key: &Key, revision: u64) -> Result<Option<Base>, StoreError> {
         let history = &self.published.history;
+        if let Some(last) = history.last_unpacked.get(key)
+            && let Some(packed) = last.packed.filter(|packed| packed.replaced_by == revision)
+        {
+            return Ok(Some(Base {
+                revision: last.revision,
+                content: last.content,
+                depth: packed.depth,
+            }));
+        }
+
         let in_step = self.events.get(
             self.events
                 .partition_point(|event| event.revision() < revision),
         );
         let before = match in_step.filter(|event| event.envelope.first <= revision) {
             Some(event) => lasting_predecessor(event, revision),
-            None => match history.last_unpacked.get(key) {
-                Some(last) if last.replaced_by == Some(revision) => Some(last.revision),
-                _ => history
-                    .event_containing(revision, self.published.view.revision)?
-                    .and_then(|event| lasting_predecessor(&event, revision)),
-            },
+            None => history
+                .event_containing(revision, self.published.view.revision)?
+                .and_then(|event| lasting_predecessor(&event, revision)),
         };
         let Some(before) = before else {
             return Ok(None);

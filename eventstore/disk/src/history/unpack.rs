@@ -33,8 +33,16 @@ struct Generations {
 pub(crate) struct Unpacked {
     pub revision: u64,
     pub content: Bytes,
-    /// The revision of the next version, if packing has seen it and it is no renewal.
-    pub replaced_by: Option<u64>,
+    /// Set if packing has put this version here.
+    pub packed: Option<JustPacked>,
+}
+
+/// What packing needs of a version to make it the base of the next, without reading it again.
+#[derive(Clone, Copy)]
+pub(crate) struct JustPacked {
+    pub depth: u8,
+    /// The revision of the next version, which is no renewal.
+    pub replaced_by: u64,
 }
 
 impl LastUnpacked {
@@ -105,7 +113,7 @@ impl History {
             Unpacked {
                 revision,
                 content: content.clone(),
-                replaced_by: None,
+                packed: None,
             },
         );
         Ok(content)

@@ -139,6 +139,24 @@ fn versions_become_deltas_with_a_bounded_chain() {
 }
 
 #[test]
+fn packing_reads_a_version_once_although_a_later_step_needs_it_as_a_base() {
+    let folder = tempfile::tempdir().unwrap();
+    let (faults, directory) = faulty(folder.path());
+    let (mut fixture, mut written) = (at_level_7(&directory), Written::new());
+    write(&mut fixture, &mut written, 0..40);
+
+    faults.take_read();
+    let mut packed = 0;
+    for _ in 0..40 {
+        packed += fixture.store.pack(2).unwrap().versions;
+    }
+
+    assert_eq!(packed, 36);
+    assert_eq!(faults.take_read().get(&'v').copied(), Some(36));
+    check(&fixture.store, &written);
+}
+
+#[test]
 fn nothing_is_packed_or_indexed_below_level_7() {
     let folder = tempfile::tempdir().unwrap();
     let directory = directory(folder.path());

@@ -41,6 +41,8 @@ const MANIFEST_BYTES: usize = 1 << 20;
 const BLOB_BYTES_MIN: u64 = 512;
 /// Bloom filter bits per key; 10 give about 1 % false positives.
 const BLOOM_BITS: f64 = 10.0;
+/// The size of a memtable's Bloom filter, as a share of the memtable's. That is about 10 bits for a record of 100 bytes.
+const MEMTABLE_BLOOM_RATIO: f64 = 0.0125;
 
 /// Options for keys that are written once, in ascending order. The same compression on all levels lets RocksDB move files without rewriting
 /// them. The files do not overlap, so a Bloom filter would not help.
@@ -51,6 +53,7 @@ pub(super) fn ordered_options(others: &Options, cache: &Cache) -> Options {
     options.set_block_based_table_factory(&blocks);
     options.set_compression_per_level(&[DBCompressionType::Lz4]);
     options.set_enable_blob_files(false);
+    options.set_memtable_prefix_bloom_ratio(0.0);
     options.set_level_zero_file_num_compaction_trigger(ORDERED_L0_COMPACTION_TRIGGER);
     options
 }
@@ -85,6 +88,9 @@ pub(super) fn rocks_options(options: &DiskOptions, sizes: Sizes, cache: &Cache) 
     };
     rocks.set_write_buffer_size(per_family as usize);
     rocks.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
+    // Packing reads older versions, and would otherwise search every memtable for each.
+    rocks.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
+    rocks.set_memtable_whole_key_filtering(true);
     // Levelled compaction rewrites a few files at a time. Universal compaction writes less, but needs as much free space as the tables take,
     // and cannot compact a part of the keys.
     rocks.set_compaction_style(DBCompactionStyle::Level);
