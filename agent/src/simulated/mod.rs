@@ -17,7 +17,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
-use types::conditions::Condition;
+use types::conditions::{self, Condition};
 use types::simulated_pod::{self, SimulatedRun};
 
 use crate::proto;
@@ -382,7 +382,8 @@ impl SimulatedNode {
             };
             let status = &object["status"];
             // A node that came back: what it had reported running still is.
-            let started = (keeps_status || status["phase"] == "Running").then_some(wall);
+            let has_started = keeps_status || status["phase"] == "Running";
+            let started = has_started.then(|| ready_since(status).unwrap_or(wall));
             let pod = SimulatedPod {
                 json,
                 usage,
@@ -491,6 +492,12 @@ impl SimulatedNode {
         self.due.retain(|(_, other)| other != uid);
         self.outbox.forget(uid);
     }
+}
+
+/// With this as its start, a pod's status is the one that is stored, so an agent's restart writes none.
+fn ready_since(status: &Value) -> Option<Timestamp> {
+    let ready = conditions::find(status, "Ready").filter(|ready| ready["status"] == "True")?;
+    ready["lastTransitionTime"].as_str()?.parse().ok()
 }
 
 fn names(object: &Value) -> (String, String) {

@@ -145,6 +145,48 @@ async fn a_pod_runs_and_goes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restarted_node_reports_the_stored_status_unless_the_pod_is_no_longer_ready() {
+    const LONG_AGO: &str = "1969-07-20T20:17:40Z";
+    let mut pod = json!({
+        "metadata": {"namespace": "d", "name": "p", "uid": "u"},
+        "spec": {"containers": [{"name": "c", "image": "i"}]},
+    });
+    let run = SimulatedRun {
+        object: &pod,
+        host_ip: "100.64.1.1",
+        ip: "100.64.1.7",
+        arrived: LONG_AGO,
+        started: Some(LONG_AGO),
+    };
+    let running = run.status();
+
+    for (stored_ready, ready_since) in [("True", LONG_AGO), ("False", "1970-01-01T00:00:00Z")] {
+        pod["status"] = running.clone();
+        pod["status"]["conditions"][3]["status"] = json!(stored_ready);
+        let (mut sessions, _, task) = start(1);
+        let (mut up, down) = sessions.recv().await.unwrap();
+        next(&mut up).await;
+        say(&down, welcome(1)).await;
+        let assigned = proto::PodAssigned {
+            pod: pod.to_string().into_bytes(),
+            revision: 1,
+            tag: 0,
+        };
+        say(&down, Down::PodAssigned(assigned)).await;
+
+        let Up::PodStatus(report) = next(&mut up).await else {
+            panic!("expected a status")
+        };
+        let reported: Value = serde_json::from_slice(&report.status).unwrap();
+        let ready = conditions::find(&reported, "Ready").unwrap();
+        assert_eq!(ready["status"], "True");
+        assert_eq!(ready["lastTransitionTime"], ready_since);
+        assert_eq!(reported == pod["status"], stored_ready == "True");
+        task.abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lost_session_is_taken_up_at_the_next_server() {
     let (mut sessions, dialer, task) = start(1);
     let (mut up, down) = sessions.recv().await.unwrap();
