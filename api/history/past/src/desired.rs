@@ -141,7 +141,7 @@ pub fn with_body(object: &Object, value: &Value) -> Result<Object, StatusError> 
 
 /// Whether the object's JSON contains this text. It avoids parsing objects that cannot have a field.
 pub fn contains(object: &Object, part: &str) -> bool {
-    str::from_utf8(&object.bytes).is_ok_and(|json| json.contains(part))
+    memchr::memmem::find(&object.bytes, part.as_bytes()).is_some()
 }
 
 /// Stored metadata has no empty maps or lists, so they must not count as a difference.

@@ -20,6 +20,7 @@ const WRITERS = 64;
 /** One write in so many changes a Deployment, which rolls out its pods again. */
 const ROLLOUT_EVERY = 20_000;
 const [LOADS, MOVES] = [5, 20];
+const SETTLE_MS = 1000;
 const VIEWS = ["overview", "timeline", "workloads", "nodes", "resources", "history"];
 
 test.use({ upFlags: `--servers 3 --agents 0 --simulated-nodes ${Math.ceil(PODS / 80)}` });
@@ -145,10 +146,12 @@ test("benchmark", async ({ browser, cluster }) => {
       const context = await browser.newContext();
       await context.addInitScript((token) => sessionStorage.setItem("reckon.token", token), token);
       const page = await context.newPage();
+      // Starting this tab's processes, and ending the last one's, would otherwise compete with the load.
+      await page.waitForTimeout(SETTLE_MS);
       await page.goto(`${cluster.server}/console/${view}?${range}`, { waitUntil: "commit" });
       loads.push(await untilDrawn(page));
       for (let move = 0; move < MOVES / LOADS; move++) {
-        await page.waitForTimeout(1000);
+        await page.waitForTimeout(SETTLE_MS);
         moves.push(await untilDrawn(page, 20 + ((moves.length * 397) % 950)));
         await expect(page.getByRole("main").locator(".notice")).toHaveCount(0);
       }

@@ -44,7 +44,7 @@ export function bounds({ start, end, follows, oldest }: Range): Query {
   return { since: since > (oldest ?? 0) ? iso(since) : "", until: follows ? "" : iso(until) };
 }
 
-/** Stops after `limit` changes. While `isPaused`, it asks for no further page. */
+/** Stops after `limit` changes. While `isPaused`, it asks for no first or older page. */
 export function useMarks(filter: Query, range: Range, limit: number, isPaused = false) {
   const search: Query = { ...filter, ...bounds(range), limit: PAGE, summarize: !filter.unfold };
   const queryKey = ["marks", search];
@@ -64,7 +64,7 @@ export function useMarks(filter: Query, range: Range, limit: number, isPaused = 
   const query = useQuery({
     queryKey,
     queryFn,
-    enabled: range.isKnown,
+    enabled: ({ state }) => range.isKnown && (!isPaused || state.data !== undefined),
     structuralSharing: false,
     ...caching(isLive),
     staleTime: 0,
