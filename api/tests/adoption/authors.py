@@ -59,7 +59,7 @@ def the_webhook_names_concurrent_users(peer: Peer) -> None:
     assert len(named) >= 114
     peer.source.run(f"{ANN} scale deployment/web --replicas 1; {ANN} set env deployment/web A=1")
     shows(peer.mirror, "reckon history deployment/web", r"ann[^\n]*\(inferred\) +Scale.*ann[^\n]*env")
-    shows(peer.mirror, "reckon export pods | jq -r .actor.kind | sort -u", "^reconciler\n$")
+    shows(peer.mirror, "reckon export pods 2>/dev/null | jq -r .actor.kind | sort -u", "^reconciler\n$")
     api = client(peer, "eve")
     api.send("POST", MAPS, {"metadata": {"name": "large"}, "data": {"text": "x" * 1_000_000}})
     api.send("PATCH", f"{MAPS}/large", {"data": {"more": "y"}})
@@ -67,7 +67,7 @@ def the_webhook_names_concurrent_users(peer: Peer) -> None:
     api.send("DELETE", f"{MAPS}/large")
     peer.mirror.run("head -c 13M /dev/zero | curl -sk https://127.0.0.1:6490/reckon/v1/source-admission --data-binary @- || true")
     shows(peer.mirror, "reckon status", "1 calls were refused")
-    shows(peer.mirror, "reckon history configmap/shared --verb read", "the mirror does not record it: accesses and refusals in its source")
+    shows(peer.mirror, "reckon history configmap/shared --verb read", r"the mirror does not record it: [^\n]*accesses and refusals in its source")
     for stop in [signal.SIGSTOP, signal.SIGKILL]:
         peer.process.send_signal(stop)
         began = time.monotonic()

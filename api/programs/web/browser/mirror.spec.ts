@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
-import { expect } from "@playwright/test";
+import { expect, type Locator } from "@playwright/test";
 import Provider from "oidc-provider";
 import { parseAllDocuments } from "yaml";
 import { enter, openView, test } from "./fixtures";
@@ -60,6 +60,17 @@ function renderChart(folder: string, certificateAuthority: string): string[] {
   return StatefulSet.spec.template.spec.containers[0].args.map((flag: string) => flag.replace(/(?<=[=,])\//g, `${folder}/`));
 }
 
+/** Marks that are close in time share one button, which names only one of them. A click lists them all. */
+async function expectMark(main: Locator, text: string) {
+  const named = main.getByRole("button", { name: text });
+  await expect(async () => {
+    for (const group of await main.getByRole("button", { name: /, and \d+ more$/ }).all()) {
+      if ((await named.count()) === 0) await group.click();
+    }
+    expect(await named.count()).toBeGreaterThan(0);
+  }).toPass({ timeout: 20_000 });
+}
+
 test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster }) => {
   const { folder } = cluster;
   for (const name of ["tls", "oidc", "oidc-client"]) mkdirSync(join(folder, name));
@@ -88,9 +99,9 @@ test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster })
     await expect(main).toContainText("shown");
     if (view === "Timeline") {
       await expect(main.getByRole("img", { name: /Not recorded from/ }).last()).toBeVisible();
-      await expect(main.getByRole("button", { name: /Found after a gap/ }).first()).toBeVisible();
       await expect(main.getByRole("button", { name: /Found in the source/ })).toHaveCount(0);
       await expect(main.getByRole("listitem", { name: /^RoleBinding/ })).toHaveCount(0);
+      await expectMark(main, "Found after a gap");
     }
     expect(await main.innerHTML()).not.toContain("\u202e");
   }
