@@ -295,7 +295,7 @@ kubebench:
 BENCH := all
 bench-log: release
 	@$(FETCH) etcd && $(WITH_RELEASE_ROCKSDB) cargo build --release --locked -p reckon-benchmarks && \
-	RECKON_ETCD=$$(command -v etcd) $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE) $(BENCH)
+	RECKON_ETCD=$${RECKON_ETCD:-$$(command -v etcd)} $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE) $(BENCH)
 
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools

@@ -1,5 +1,5 @@
-//! A benchmark: the time from a pod's creation to Running, and a node's CPU and memory with 100 pods. `make bench-node` runs it, for the
-//! agent and then for the kubelet with kube-proxy.
+//! A benchmark: the time until a pod runs, alone and among 100, and a node's CPU and memory. `make bench-node` runs it, for the agent
+//! and then for the kubelet with kube-proxy.
 
 mod kubelet;
 mod usage;
@@ -23,6 +23,8 @@ use kubelet::Kubelet;
 use usage::Usage;
 
 const PODS: u32 = 100;
+/// Pods that are applied one at a time, on an empty node.
+const SINGLE_PODS: usize = 9;
 const CREATE_INTERVAL: Duration = Duration::from_millis(100);
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// Every probe and periodic task has run at least once by then.
@@ -108,6 +110,7 @@ fn measure(cluster: &Networked, node: &str, pids: &[u32]) -> Usage {
     create(&connect(), "warm-up");
     watch.until_running(1, "warm-up");
     hosts.kubectl(&["delete", "pod", "warm-up", &namespace]);
+    time_single_pods(cluster, node, &watch);
     println!(
         "{node} without pods: {}",
         Usage::during(pids, || sleep(SETTLE))
@@ -147,6 +150,32 @@ fn measure(cluster: &Networked, node: &str, pids: &[u32]) -> Usage {
     let steady = Usage::during(pids, || sleep(WINDOW));
     println!("{node} with {PODS} pods: {steady}");
     steady
+}
+
+/// Each time includes the start of kubectl, the scheduler's bind and the report of the node.
+fn time_single_pods(cluster: &Networked, node: &str, watch: &Watch) {
+    let hosts = &cluster.hosts;
+    let namespace = format!("--namespace={node}");
+    let manifest = hosts.path("single-pod.json");
+
+    let mut times = Vec::new();
+    for number in 0..SINGLE_PODS {
+        let name = format!("single-{number}");
+        fs::write(&manifest, pod(&name, node).to_string()).unwrap();
+
+        let begin = Instant::now();
+        hosts.kubectl(&["apply", "-f", manifest.to_str().unwrap(), &namespace]);
+        times.push(watch.until_running(1, &name)[&name] - begin);
+        hosts.kubectl(&["delete", "pod", &name, &namespace]);
+    }
+
+    times.sort();
+    println!(
+        "{node}, kubectl apply to Running: median {:.2?}, from {:.2?} to {:.2?}",
+        times[SINGLE_PODS / 2],
+        times[0],
+        times[SINGLE_PODS - 1]
+    );
 }
 
 fn pod(name: &str, node: &str) -> Value {

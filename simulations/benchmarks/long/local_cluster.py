@@ -3,7 +3,9 @@
 import contextlib
 import http.client
 import json
+import os
 import pathlib
+import signal
 import sys
 import tempfile
 import threading
@@ -20,8 +22,9 @@ Json = dict[str, Any]
 
 
 class Cluster:
-    def __init__(self, folder: pathlib.Path) -> None:
+    def __init__(self, folder: pathlib.Path, cleanup: contextlib.ExitStack) -> None:
         self.folder = folder
+        self.cleanup = cleanup
         self.kubeconfig = folder / "admin.kubeconfig"
         self.tls = launcher.client_tls(self.kubeconfig)
         self.connections: dict[tuple[int, int], tuple[http.client.HTTPSConnection, float]] = {}
@@ -50,6 +53,16 @@ class Cluster:
     def pid(self, server: int) -> int:
         return int((self.folder / f"server-{server + 1}.pid").read_text())
 
+    def restart_simulated_nodes(self) -> None:
+        """Kills their process, and starts it again at once."""
+        pid = int((self.folder / "simulated-nodes.pid").read_text())
+        program = os.readlink(f"/proc/{pid}/exe")
+        _, *arguments = pathlib.Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0").split("\0")
+        arguments[arguments.index("--follow-parent") + 1] = str(os.getpid())
+
+        os.kill(pid, signal.SIGKILL)
+        self.cleanup.enter_context(launcher.running(self.folder / "simulated-nodes.log", program, *arguments))
+
     def resident_mb(self) -> list[int]:
         statuses = [pathlib.Path(f"/proc/{self.pid(server)}/status").read_text() for server in SERVERS]
         return [int(status.split("VmRSS:")[1].split()[0]) * 1024 // 10**6 for status in statuses]
@@ -59,8 +72,8 @@ class Cluster:
 def start(program: str, nodes: int) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as folder:
         flags = ["--agents=0", f"--simulated-nodes={nodes}", f"--api-port={FIRST_PORT}", "--no-restart"]
-        with launcher.up(program, pathlib.Path(folder), *flags):
-            yield Cluster(pathlib.Path(folder))
+        with launcher.up(program, pathlib.Path(folder), *flags), contextlib.ExitStack() as cleanup:
+            yield Cluster(pathlib.Path(folder), cleanup)
 
 
 def wait_until(what: str, holds: Callable[[], bool], seconds: float = 600) -> None:

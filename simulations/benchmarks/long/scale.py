@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Fills three servers with simulated nodes and running pods, and measures memory, latency, lists of the past and a failover."""
+"""Fills three servers with simulated nodes and running pods, and measures memory, latency, lists of the past, a restart of all agents and a failover."""
 
 import argparse
 import concurrent.futures
+import contextlib
 import functools
 import itertools
 import json
@@ -11,6 +12,7 @@ import random
 import signal
 import subprocess
 import time
+from collections.abc import Iterator
 
 from local_cluster import (
     FIRST_PORT,
@@ -18,12 +20,15 @@ from local_cluster import (
     Cluster,
     Json,
     deployment,
+    pod_template,
     start,
     wait_until,
 )
 
 DEPLOYMENTS, REPLICAS = 100, 100
 PODS_PER_NAMESPACE = DEPLOYMENTS * REPLICAS
+FAULT_LOAD_S = 60
+DAEMON_SETS = "/apis/apps/v1/namespaces/default/daemonsets"
 ROLLED = "/api/v1/namespaces/team-0"
 
 
@@ -89,17 +94,37 @@ def probe_during_rollout(cluster: Cluster, nodes: int) -> None:
         report(what, measured)
 
 
-def fail_over(cluster: Cluster) -> None:
-    leader = next(server for server in SERVERS if cluster.get("/reckon/v1/status", server)["role"] == "leader")
-    follower = f"https://127.0.0.1:{FIRST_PORT + (leader + 1) % len(SERVERS)}"
-    command = ["kubebench", "failover", f"-kubeconfig={cluster.kubeconfig}", f"-server={follower}", "-seconds=40", "-req-timeout=30s"]
+@contextlib.contextmanager
+def gaps_during(cluster: Cluster, fault: str, server: int) -> Iterator[None]:
+    """Writes and creates pods through a server, from before the block until long after it, and prints the longest gaps."""
+    url = f"https://127.0.0.1:{FIRST_PORT + server}"
+    command = ["kubebench", "failover", f"-kubeconfig={cluster.kubeconfig}", f"-server={url}", f"-seconds={FAULT_LOAD_S}", "-req-timeout=30s"]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as load:
         time.sleep(5)
-        os.kill(cluster.pid(leader), signal.SIGKILL)
+        yield
         result = json.loads(load.communicate()[0])
+
     for what in ("write", "bind"):
         ended = ", and none followed" if result.get(f"{what}_unrecovered") or not result[f"{what}_events"] else ""
-        print(f"kill -9 of the leader: no {what} for {result[f'{what}_longest_gap_ms']:.0f} ms{ended}")
+        print(f"{fault}: no {what} for {result[f'{what}_longest_gap_ms']:.0f} ms{ended}", flush=True)
+
+
+def restart_agents(cluster: Cluster, nodes: int) -> None:
+    with gaps_during(cluster, f"restart of {nodes} agents", server=0):
+        cluster.restart_simulated_nodes()
+
+    # A new pod on every node shows that all agents are back.
+    spec = {"selector": {"matchLabels": {"app": "probe"}}, "template": pod_template("probe")}
+    cluster.send("POST", DAEMON_SETS, {"metadata": {"name": "probe"}, "spec": spec})
+    wait_until("a new pod on every node", lambda: cluster.get(f"{DAEMON_SETS}/probe")["status"].get("numberReady") == nodes)
+    cluster.send("DELETE", f"{DAEMON_SETS}/probe")
+    wait_until("the end of those pods", lambda: not cluster.get("/api/v1/namespaces/default/pods?limit=1")["items"])
+
+
+def fail_over(cluster: Cluster) -> None:
+    leader = next(server for server in SERVERS if cluster.get("/reckon/v1/status", server)["role"] == "leader")
+    with gaps_during(cluster, "kill -9 of the leader", server=(leader + 1) % len(SERVERS)):
+        os.kill(cluster.pid(leader), signal.SIGKILL)
 
 
 def main() -> None:
@@ -116,6 +141,7 @@ def main() -> None:
         for team, state in [(0, "replaced since"), (1, "unchanged since")][: -(-args.pods // PODS_PER_NAMESPACE)]:
             paths = [f"/at/{revision}/api/v1/namespaces/team-{team}/pods" for revision in revisions]
             report(f"past list of {PODS_PER_NAMESPACE} pods, {state}", [timed(cluster, "GET", path) for path in paths])
+        restart_agents(cluster, args.nodes)
         fail_over(cluster)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only idle|api|clients|schedule|devices|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only idle|idle-writes|api|clients|schedule|leader-loss|devices|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
 
 Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
 Reckon has three servers. A ratio above 1 means that Reckon is better.
@@ -8,13 +8,18 @@ import argparse, contextlib, json, os, pathlib, statistics, subprocess, sys, tem
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
 import launcher
+import leader_loss
 
 HERE = pathlib.Path(__file__).resolve().parent
 SETTLE_S = 15
 IDLE_S = 45
+# Long enough for one of kube-apiserver's compactions.
+IDLE_WRITES_S = 300
+DAY_S = 86_400
 # (row, kubebench arguments, field, whether more is better)
 LOADS = {
     "idle": [],
+    "idle-writes": [],
     "api": [
         ("creates/s, 1 client", "create -n 1000 -c 1 -prefix one-", "ops_per_sec", True),
         ("creates/s, 16 clients", "create -n 4000 -c 16", "ops_per_sec", True),
@@ -48,6 +53,9 @@ LOADS = {
         ("rollout to 1,000 node watches, s", "nodewatch -nodes 1000 -replicas 1000", "seconds", False),
         ("pod list by node, 7,000 pods, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
     ],
+    "leader-loss": [
+        (None, "schedule -nodes 100 -pods 100 -c 16", "bound_per_sec", True),
+    ],
     # Reckon postpones packing for the first two minutes. A load without a row is not reported.
     "flood": [
         (None, "create -n 1000 -c 16", "ops_per_sec", True),
@@ -72,7 +80,7 @@ def kubernetes(folder):
 
 @contextlib.contextmanager
 def reckon(folder, program):
-    with launcher.up(str(program), folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h"):
+    with launcher.up(str(program), folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h", "--no-restart"):
         yield [file.read_text().strip() for file in folder.glob("server-*.pid")]
 
 
@@ -103,12 +111,29 @@ def idle(pids: list[str]) -> dict[str, float]:
     return {"idle, % of a core": (cpu_ms(pids) - cpu) / IDLE_S / 10, "idle, context switches/s": switches / IDLE_S}
 
 
+def written_bytes(pids: list[str]) -> int:
+    """What the processes have sent to the block layer."""
+    return sum(int(pathlib.Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0]) for pid in pids)
+
+
+def idle_writes(pids: list[str]) -> dict[str, float]:
+    """The mean of the members of etcd, or of Reckon's servers."""
+    members = [pid for pid in pids if not pathlib.Path(f"/proc/{pid}/comm").read_text().startswith("kube-")]
+    time.sleep(SETTLE_S)
+    before = written_bytes(members)
+    time.sleep(IDLE_WRITES_S)
+    per_second = (written_bytes(members) - before) / len(members) / IDLE_WRITES_S
+    return {"idle, MB that a member writes in a day": per_second * DAY_S / 10**6}
+
+
 def measure(start, part):
     with tempfile.TemporaryDirectory() as scratch, start(pathlib.Path(scratch)) as pids:
         time.sleep(3)
         figures = {"memory MB, empty": resident_mb(pids)}
         if part == "idle":
             return figures | idle(pids)
+        if part == "idle-writes":
+            return figures | idle_writes(pids)
         for row, arguments, field, _ in LOADS[part]:
             before = cpu_ms(pids)
             done = subprocess.run(["kubebench", *arguments.split(), "-kubeconfig", f"{scratch}/admin.kubeconfig"], capture_output=True, text=True)
@@ -120,6 +145,8 @@ def measure(start, part):
                 # For binds, this includes the creation of the nodes and the pods.
                 if operations := result.get("ok") or result.get("create_ok"):
                     figures[row, "cpu"] = (cpu_ms(pids) - before) / operations
+        if part == "leader-loss":
+            return figures | leader_loss.measure(pathlib.Path(scratch), [int(pid) for pid in pids])
         figures[f"memory MB, after {part}"] = resident_mb(pids)
         return figures
 
