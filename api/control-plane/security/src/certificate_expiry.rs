@@ -87,7 +87,8 @@ mod tests {
             for _ in 0..2 {
                 let issued = Issued::from_der(&der).unwrap();
                 let close = CancellationToken::new();
-                registrations.push(connections.register(issued, vec![der.clone()], close));
+                let address = ([127, 0, 0, 1], 1).into();
+                registrations.push(connections.register(address, issued, vec![der.clone()], close));
             }
         }
 

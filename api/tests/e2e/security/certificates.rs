@@ -199,6 +199,14 @@ fn revoke_users(site: &Site, ann: &str) {
     let mut listed = listed["revocations"].as_array().unwrap().iter();
     let bob = listed.find(|it| it["target"] == "user/bob").unwrap();
     assert_eq!([&bob["by"], &bob["reason"]], ["admin", "lost"]);
+
+    // Several times, because the answer races with the closing of its connection.
+    for _ in 0..10 {
+        issue();
+        let line = "certificate revoke user/bob --force --kubeconfig bob";
+        assert_eq!(stdout(site.run(line)), "user/bob revoked\n");
+        site.refused("member list --kubeconfig bob", "was revoked at");
+    }
 }
 
 /// Gives a server without the CA's key, and the agent, certificates that expire in an hour.

@@ -7,6 +7,8 @@ use eventstore::View;
 use replica::keys::REVOCATIONS;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::CancellationToken;
 
@@ -21,10 +23,22 @@ struct State {
     open: BTreeMap<u64, Arc<Open>>,
 }
 
+impl State {
+    fn enforce(&mut self, list: RevocationList) {
+        for open in self.open.values() {
+            open.close_if_revoked(&list);
+        }
+        self.list = Arc::new(list);
+    }
+}
+
 struct Open {
+    address: SocketAddr,
     certificate: Issued,
     chain: Vec<CertificateDer<'static>>,
     close: CancellationToken,
+    /// Read and written under the lock of the state.
+    has_reprieve: AtomicBool,
 }
 
 impl Open {
@@ -34,6 +48,26 @@ impl Open {
             tracing::info!(name, serial, cause, "closed a connection");
             self.close.cancel();
         }
+    }
+
+    fn close_if_revoked(&self, list: &RevocationList) {
+        if list.find(&self.certificate).is_some() && !self.has_reprieve.load(Ordering::Relaxed) {
+            self.close("its certificate was revoked");
+        }
+    }
+}
+
+/// Until this is dropped, no revocation closes its connection.
+pub struct Reprieve {
+    connections: Connections,
+    open: Arc<Open>,
+}
+
+impl Drop for Reprieve {
+    fn drop(&mut self) {
+        let state = self.connections.lock();
+        self.open.has_reprieve.store(false, Ordering::Relaxed);
+        self.open.close_if_revoked(&state.list);
     }
 }
 
@@ -54,12 +88,7 @@ impl Connections {
     pub fn revocations(&self, view: &View) -> Arc<RevocationList> {
         let mut state = self.lock();
         if view.last_change(REVOCATIONS) > state.list.revision {
-            state.list = Arc::new(RevocationList::of(view));
-            for open in state.open.values() {
-                if state.list.find(&open.certificate).is_some() {
-                    open.close("its certificate was revoked");
-                }
-            }
+            state.enforce(RevocationList::of(view));
         }
         state.list.clone()
     }
@@ -67,6 +96,7 @@ impl Connections {
     /// `close` is cancelled when the connection must close, which is at once if a revocation has just overtaken it.
     pub fn register(
         &self,
+        address: SocketAddr,
         certificate: Issued,
         chain: Vec<CertificateDer<'static>>,
         close: CancellationToken,
@@ -78,13 +108,32 @@ impl Connections {
         state.last_id += 1;
         let id = state.last_id;
         let open = Open {
+            address,
             certificate,
             chain,
             close,
+            has_reprieve: AtomicBool::new(false),
         };
         state.open.insert(id, Arc::new(open));
         let connections = self.clone();
         Registration { connections, id }
+    }
+
+    /// For the connection from `address`, which asks for a revocation of its own certificate and must get the answer.
+    /// None if the revocation does not cover it. A connection has one reprieve at a time, so it cannot prolong its life.
+    pub fn reprieve(&self, address: SocketAddr, revocation: &Revocation) -> Option<Reprieve> {
+        let state = self.lock();
+        let mut all = state.open.values();
+        let open =
+            all.find(|open| open.address == address && revocation.covers(&open.certificate))?;
+        if open.has_reprieve.swap(true, Ordering::Relaxed) {
+            return None;
+        }
+
+        Some(Reprieve {
+            connections: self.clone(),
+            open: open.clone(),
+        })
     }
 
     /// Whether this user is connected with a certificate that the revocation covers.
@@ -141,6 +190,51 @@ impl Connections {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::revocation::Target;
+
+    fn address(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
+    fn revocation_of(user: &str) -> Revocation {
+        Revocation {
+            target: Target::User(user.to_owned()),
+            keys: Vec::new(),
+            at_ms: 1,
+            by: "ann".to_owned(),
+            reason: String::new(),
+        }
+    }
+
+    #[test]
+    fn only_the_connection_that_revokes_its_own_certificate_outlives_the_revocation() {
+        let connections = Connections::default();
+        let [(asking, _first), (other, _second)] = [1, 2].map(|port| {
+            let certificate = Issued {
+                name: "ann".to_owned(),
+                ..Issued::default()
+            };
+            let close = CancellationToken::new();
+            let registration =
+                connections.register(address(port), certificate, Vec::new(), close.clone());
+            (close, registration)
+        });
+        let reprieve_for = |user| connections.reprieve(address(1), &revocation_of(user));
+        assert!(reprieve_for("bob").is_none());
+
+        drop(reprieve_for("ann").unwrap());
+        assert!(!asking.is_cancelled(), "nothing is revoked yet");
+
+        let reprieve = reprieve_for("ann").unwrap();
+        let list = RevocationList::new(vec![revocation_of("ann")]);
+        connections.lock().enforce(list);
+        assert!(other.is_cancelled());
+        assert!(!asking.is_cancelled());
+        assert!(reprieve_for("ann").is_none());
+
+        drop(reprieve);
+        assert!(asking.is_cancelled());
+    }
 
     #[test]
     fn an_expired_certificate_closes_its_connection_unless_it_is_a_servers() {
@@ -153,7 +247,8 @@ mod tests {
                 ..Issued::default()
             };
             let close = CancellationToken::new();
-            let registration = connections.register(certificate, Vec::new(), close.clone());
+            let registration =
+                connections.register(address(1), certificate, Vec::new(), close.clone());
             (close, registration)
         });
         connections.close_expired(10);

@@ -8,7 +8,6 @@ mod list;
 pub mod removed;
 mod verifier;
 
-pub use connections::Connections;
-pub use connections::Registration;
+pub use connections::{Connections, Registration, Reprieve};
 pub use list::{Revocation, RevocationList, Target};
 pub use verifier::PeerVerifier;

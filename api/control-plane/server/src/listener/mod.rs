@@ -142,8 +142,8 @@ impl Listener {
             }
         };
         let connections = &self.services.connections;
-        socket.registration =
-            issued.map(|issued| connections.register(issued, chain.to_vec(), slot.closer()));
+        socket.registration = issued
+            .map(|issued| connections.register(address, issued, chain.to_vec(), slot.closer()));
         let evicted = slot.evicted();
         let allowance = || Allowance::new(slot.handle(), self.users.clone());
         let allowance = certificate.is_none().then(allowance);

@@ -12,6 +12,7 @@ use replica::membership::{record, stored};
 use security::authority::{NODE_USER_PREFIX, issued};
 use security::peer_certificates::{self, Answer, Member};
 use security::revocation::{Revocation, RevocationList, Target};
+use std::time::Duration;
 use types::error::StatusError;
 
 /// The user of `admin.kubeconfig`.
@@ -19,6 +20,8 @@ const ADMINISTRATOR: &str = "admin";
 /// The public keys of service account tokens, with the signing server as their namespace.
 const TOKEN_KEYS: &str = eventstore::Hidden::TokenKeys.name();
 const TEXT_BYTES_MAX: usize = 512;
+/// How long a client that has revoked its own certificate stays connected, so that it gets the answer.
+const ANSWER_TIME: Duration = Duration::from_millis(500);
 
 pub(super) async fn list(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
     let view = call.replica().linearizable(call.deadline).await;
@@ -38,6 +41,7 @@ pub(super) async fn create(
     let by = call.user.impersonator.as_ref().unwrap_or(&call.user.name);
     let members = peer_certificates::ask_all(replica, &settings.trust).await;
     let mut answer = NewRevocation::default();
+    let mut reprieve = None;
     server_write::hidden(replica, &mut call.request(), call.deadline, |view| {
         let list = RevocationList::of(view);
         let mut revocation = Revocation {
@@ -59,6 +63,9 @@ pub(super) async fn create(
             let keys = keys.flat_map(|server| view.list(TOKEN_KEYS, Some(server.as_str())));
             changes.extend(keys.map(|key| stored::remove(key.key.clone())));
         }
+        if reprieve.is_none() {
+            reprieve = settings.connections.reprieve(call.address, &revocation);
+        }
         answer = NewRevocation {
             revocation: describe(&revocation),
             warnings: warnings(&servers, &members),
@@ -66,6 +73,13 @@ pub(super) async fn create(
         Ok(Some(draft))
     })
     .await?;
+
+    if let Some(reprieve) = reprieve {
+        tokio::spawn(async move {
+            tokio::time::sleep(ANSWER_TIME).await;
+            drop(reprieve);
+        });
+    }
     tracing::info!(%target, requester = by, "revoked certificates");
     Ok(Reply::json(201, &answer))
 }

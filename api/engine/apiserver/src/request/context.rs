@@ -28,7 +28,7 @@ pub struct RequestContext {
     pub headers: HeaderMap,
     pub body: Bytes,
     /// The connection's other end. No header changes it.
-    pub address: std::net::IpAddr,
+    pub address: std::net::SocketAddr,
     pub user: User,
     /// The same user, for admission.
     pub requester: Arc<dyn Requester>,

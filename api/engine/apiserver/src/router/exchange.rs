@@ -278,7 +278,7 @@ impl<'a> Exchange<'a> {
             memory: self.memory.clone(),
         };
         RequestContext {
-            address: self.caller.address.ip(),
+            address: self.caller.address,
             api: self.state.clone(),
             catalog: self.catalog.clone(),
             info: self.info.clone(),

@@ -76,7 +76,7 @@ pub(super) async fn admit(
         let expectations = [&claim_key, &node_key, &Record::key(name)]
             .map(|key| stored::unchanged(view, key.clone()));
         let mut changes = vec![stored::put(claim_key.clone(), "NodeName", &claim)];
-        changes.extend(Record::joined_from(call.address).put(view, name));
+        changes.extend(Record::joined_from(call.address.ip()).put(view, name));
         Ok(Some(Draft::objects(intent, expectations.into(), changes)))
     })
     .await?;

@@ -133,7 +133,7 @@ fn context(api: Arc<ApiState>, user: User, deadline: Instant) -> RequestContext 
         query,
         headers: Default::default(),
         body: Default::default(),
-        address: Ipv4Addr::LOCALHOST.into(),
+        address: (Ipv4Addr::LOCALHOST, 0).into(),
         requester: Arc::new(ApiRequester {
             api: api.clone(),
             user: user.clone(),
