@@ -1603,11 +1603,7 @@ export interface Folded {
 /**
  * A line of a search with `follow=true`.
  */
-export type FollowLine =
-  | ChangePage
-  | {
-      [k: string]: unknown;
-    };
+export type FollowLine = unknown;
 
 /**
  * An object that exists, or that was deleted within retained history.
@@ -3578,6 +3574,9 @@ export interface RestoreItem {
 export type RestoreLine =
   | RestoreProgress
   | RestoreResult
+  /**
+   * The restore has failed.
+   */
   | {
       /**
        * A Kubernetes `Status`.
@@ -4696,7 +4695,15 @@ export interface TokenRequest {
 /**
  * The machines that a token admits. The log stores these names.
  */
-export type TokenRole = "server" | "agent";
+export type TokenRole =
+  /**
+   * Servers, which receive the CA's key.
+   */
+  | "server"
+  /**
+   * Nodes.
+   */
+  | "agent";
 
 /**
  * How the scheduler filtered and scored the nodes for a pod.
@@ -5054,6 +5061,9 @@ export interface Verification {
  */
 export type VerifyLine =
   | Verification
+  /**
+   * How far the check has come.
+   */
   | {
       /**
        * The last checked revision.

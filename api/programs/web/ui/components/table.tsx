@@ -1,12 +1,21 @@
 // A sortable table that renders only the rows in view.
 
-import { type ColumnDef, getCoreRowModel, getSortedRowModel, useReactTable } from "@tanstack/react-table";
+import {
+  type ColumnDef,
+  createSortedRowModel,
+  type RowData,
+  rowSortingFeature,
+  sortFn_alphanumeric,
+  tableFeatures,
+  useTable,
+} from "@tanstack/react-table";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { type ReactNode, useRef } from "react";
 import { visible } from "../format";
 import { Notice } from "./states";
 
 const ROW_HEIGHT = 33;
+const FEATURES = tableFeatures({ rowSortingFeature, sortedRowModel: createSortedRowModel() });
 
 export interface Column<T> {
   title: string;
@@ -24,17 +33,15 @@ interface Props<T> {
   isSelected?: (row: T) => boolean;
 }
 
-export function DataTable<T>({ label, rows, columns, empty, isSelected }: Props<T>) {
+export function DataTable<T extends RowData>({ label, rows, columns, empty, isSelected }: Props<T>) {
   const definitions = columns.map(
-    (column, index): ColumnDef<T> => ({ id: String(index), accessorFn: column.value, sortingFn: "alphanumeric" }),
+    (column, index): ColumnDef<typeof FEATURES, T> => ({
+      id: String(index),
+      accessorFn: column.value,
+      sortFn: sortFn_alphanumeric,
+    }),
   );
-  const table = useReactTable({
-    data: rows,
-    columns: definitions,
-    getCoreRowModel: getCoreRowModel(),
-    getSortedRowModel: getSortedRowModel(),
-    autoResetPageIndex: false,
-  });
+  const table = useTable({ features: FEATURES, data: rows, columns: definitions });
   const sorted = table.getRowModel().rows;
   const scroller = useRef<HTMLDivElement>(null);
   const virtualizer = useVirtualizer({
