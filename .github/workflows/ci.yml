@@ -28,13 +28,15 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - uses: actions/cache@v4
         with:
           path: |
             ~/.cargo/registry
-            ~/.cache/reckon/target/*/debug/.fingerprint
-            ~/.cache/reckon/target/*/debug/build
-            ~/.cache/reckon/target/*/debug/deps/lib*
+            ~/.cache/reckon/target/*/debug/build/*
+            !~/.cache/reckon/target/*/debug/build/*reckon*
           key: test-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
       - run: .ci/run
 
@@ -68,6 +70,9 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - run: make ${{ matrix.target }}
 
   long:
@@ -86,4 +91,7 @@ jobs:
           # The upgrade tests build the released versions from history.
           fetch-depth: 0
       - run: rustup toolchain install
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - run: make ${{ matrix.target }}

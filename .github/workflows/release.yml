@@ -33,8 +33,9 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      # Ubuntu 24.04 has no LLVM that is as new as the compiler's.
-      - run: rustup component add llvm-tools
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - run: make test-release PGO=1
 
   package:
@@ -61,7 +62,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: make ${{ matrix.target }}
         env:
           MAINTAINER: ${{ vars.MAINTAINER }}

@@ -30,4 +30,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - run: make simulate ARGS='${{ matrix.arguments }}'

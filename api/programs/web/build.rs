@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         Err(error) => {
             eprintln!("failed to build the web console: {error}");
             eprintln!(
-                "It needs Node.js 18 or later, and npm. To build without it, set RECKON_CONSOLE=off."
+                "It needs Node.js 26 or later, and npm. To build without it, set RECKON_CONSOLE=off."
             );
             ExitCode::FAILURE
         }

@@ -18,10 +18,13 @@ const OWNERS: [(&str, &str); 6] = [
 ];
 const LIBRARIES: [&str; 5] = ["raft", "replica", "apiserver", "server", "simulations"];
 
-/// The newest build of a library, beside this test's program.
+/// The newest build of a library. Cargo writes each build, this test's too, to `build/PACKAGE/HASH/out`.
 fn archive(library: &str) -> PathBuf {
     let program = std::env::current_exe().unwrap();
-    let files = fs::read_dir(program.parent().unwrap()).unwrap().flatten();
+    let packages = program.ancestors().nth(4).unwrap();
+    let units = fs::read_dir(packages.join(format!("reckon-{library}"))).unwrap();
+    let outputs = units.flat_map(|unit| fs::read_dir(unit.unwrap().path().join("out")));
+    let files = outputs.flatten().flatten();
     let builds = files.filter(|file| {
         let name = file.file_name().into_string().unwrap();
         name.starts_with(&format!("lib{library}-")) && name.ends_with(".rlib")

@@ -2,7 +2,7 @@
 //!
 //! A simulation must draw the same numbers from the same seed, so nothing above may ask the operating system itself.
 
-use rand::RngCore;
+use rand::Rng;
 
 /// A source of random bytes.
 pub trait Entropy: Send + Sync + 'static {

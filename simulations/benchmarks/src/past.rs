@@ -9,7 +9,7 @@ use crate::report::{self, table};
 use crate::restart::{self, CONNECTIONS};
 use anyhow::{Context, Result};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 
 /// kubectl's page size.

@@ -1,7 +1,7 @@
 //! Seeded random numbers. Each part of a run has its own stream, so an extra draw in one part does not affect the others.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use seams::Entropy;
 use std::sync::{Arc, Mutex, PoisonError};
 

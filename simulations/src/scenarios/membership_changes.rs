@@ -89,7 +89,7 @@ async fn write(
 ) {
     let client = format!("client-{number}");
     let mut server = number;
-    for count in 0.. {
+    for count in 0..u64::MAX {
         let name = format!("{client}-{count}");
         let map = json!({"metadata": {"name": name}});
         loop {

@@ -45,7 +45,7 @@ pub async fn start(ip: &str, behaviour: Behaviour) -> Queries {
 async fn serve_udp(socket: UdpSocket, behaviour: Behaviour, queries: Queries) {
     let own = socket.local_addr().unwrap().ip();
     let mut buffer = [0; 512];
-    for count in 0.. {
+    for count in 0..u64::MAX {
         let (len, client) = socket.recv_from(&mut buffer).await.unwrap();
         let query = Message::from_vec(&buffer[..len]).unwrap();
         queries.lock().unwrap().push((client, query.clone()));

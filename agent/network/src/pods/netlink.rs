@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
-use futures::TryStreamExt;
+use futures::{Stream, TryStreamExt};
 use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
@@ -16,7 +16,10 @@ use rtnetlink::packet_route::neighbour::{
 use rtnetlink::packet_route::route::{
     RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol,
 };
-use rtnetlink::{Handle, LinkBridge, LinkUnspec, LinkVxlan, LinkWireguard, RouteMessageBuilder};
+use rtnetlink::{
+    Handle, LinkBridge, LinkUnspec, LinkVxlan, LinkWireguard, NeighbourMessageBuilder,
+    RouteMessageBuilder,
+};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Linux's traditional VXLAN port, which flannel and k3s use too. WireGuard takes the same, so firewalls need one rule.
@@ -24,6 +27,7 @@ pub(super) const TUNNEL_PORT: u16 = 8472;
 const VXLAN_ID: u32 = 114;
 /// Marks our routes (`ip route show proto 114`). No routing daemon has registered this number.
 const ROUTE_PROTOCOL: u8 = 114;
+const DUMP_ATTEMPTS: usize = 10;
 
 pub(super) enum NextHop {
     Gateway(IpAddr),
@@ -39,6 +43,12 @@ pub(super) struct Netlink {
 impl Netlink {
     pub fn connect() -> io::Result<Self> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
+        let connection = async {
+            if let Err(error) = connection.await {
+                tracing::warn!(%error, "the netlink connection failed");
+            }
+        };
+
         Ok(Self {
             handle,
             _connection: AbortOnDropHandle::new(tokio::spawn(tasks::finite("netlink", connection))),
@@ -46,7 +56,7 @@ impl Netlink {
     }
 
     async fn link(&self, name: &str) -> io::Result<Option<LinkMessage>> {
-        let mut links = self.handle.link().get().match_name(name).execute();
+        let mut links = self.handle.link().dump().match_name(name).execute();
         match links.try_next().await.map_err(to_io) {
             Err(error) if error.raw_os_error() == Some(Errno::ENODEV as i32) => Ok(None),
             other => other,
@@ -83,7 +93,7 @@ impl Netlink {
         let Some(link) = self.link(name).await? else {
             return Ok(());
         };
-        let deletion = self.handle.link().del(link.header.index);
+        let deletion = self.handle.link().del_ifindex(link.header.index);
         deletion.execute().await.map_err(to_io)
     }
 
@@ -96,7 +106,7 @@ impl Netlink {
                 self.create_link(name, bridge.build()).await?
             }
         };
-        let up = LinkUnspec::new_with_index(index).up();
+        let up = LinkUnspec::new_with_ifindex(index).up();
         self.change_link(up.build()).await?;
         Ok(index)
     }
@@ -125,7 +135,7 @@ impl Netlink {
                 self.create_link(name, vxlan.build()).await?
             }
         };
-        let up = LinkUnspec::new_with_index(index).mtu(mtu).up();
+        let up = LinkUnspec::new_with_ifindex(index).mtu(mtu).up();
         self.change_link(up.build()).await?;
         Ok(index)
     }
@@ -151,14 +161,13 @@ impl Netlink {
                     ))
                 })?,
         };
-        let up = LinkUnspec::new_with_index(index).mtu(mtu).up();
+        let up = LinkUnspec::new_with_ifindex(index).mtu(mtu).up();
         self.change_link(up.build()).await?;
         Ok(index)
     }
 
     async fn addresses(&self) -> io::Result<Vec<(IpNet, AddressMessage)>> {
-        let all = self.handle.address().get().execute();
-        let all: Vec<AddressMessage> = all.try_collect().await.map_err(to_io)?;
+        let all = complete_dump(|| self.handle.address().dump().execute()).await?;
         let parsed = all.into_iter().filter_map(|message| {
             let address = message.attributes.iter().find_map(|found| match found {
                 AddressAttribute::Local(address @ IpAddr::V4(_))
@@ -184,8 +193,8 @@ impl Netlink {
     pub async fn mtu_to(&self, address: IpAddr) -> Option<u32> {
         let host = IpNet::from(address);
         let query = RouteMessageBuilder::<IpAddr>::new();
-        let query = query.destination_prefix(address, host.prefix_len()).ok()?;
-        let mut routes = self.handle.route().get(query.build()).execute();
+        let query = query.destination_prefix(address, host.prefix_len());
+        let mut routes = self.handle.route().lookup(query.build()).ok()?.execute();
         let route = routes.try_next().await.ok()??;
         let mut device = None;
         for attribute in route.attributes {
@@ -205,7 +214,7 @@ impl Netlink {
     }
 
     async fn mtu_of(&self, index: u32) -> io::Result<Option<u32>> {
-        let request = self.handle.link().get().match_index(index);
+        let request = self.handle.link().dump().match_ifindex(index);
         let link = request.execute().try_next().await.map_err(to_io)?;
         let mut attributes = link.into_iter().flat_map(|link| link.attributes);
         Ok(attributes.find_map(|attribute| match attribute {
@@ -216,10 +225,10 @@ impl Netlink {
 
     pub async fn add_address(&self, link: u32, address: IpNet) -> io::Result<()> {
         let (ip, prefix) = (address.addr(), address.prefix_len());
-        let mut request = self.handle.address().add(link, ip, prefix).replace();
+        let mut request = self.handle.address().replace_ip(link, ip, prefix);
         if ip.is_ipv6() {
             // The address is usable at once, also on a bridge that has no port yet.
-            request.message_mut().header.flags = AddressHeaderFlags::Nodad;
+            request.message_mut().header.flags = AddressHeaderFlags::NoDad;
         }
         request.execute().await.map_err(to_io)
     }
@@ -262,12 +271,18 @@ impl Netlink {
         mac: [u8; 6],
         host: IpAddr,
     ) -> io::Result<()> {
-        let neighbours = self.handle.neighbours();
-        let forwarding = neighbours.add_bridge(device, &mac).destination(host);
-        let forwarding = forwarding.flags(NeighbourFlags::Own).replace();
-        forwarding.execute().await.map_err(to_io)?;
-        let arp = neighbours.add(device, peer).link_layer_address(&mac);
-        arp.replace().execute().await.map_err(to_io)
+        let forwarding = NeighbourMessageBuilder::new()
+            .family(AddressFamily::Bridge)
+            .flags(NeighbourFlags::Own)
+            .destination(host);
+        let arp = NeighbourMessageBuilder::new().destination(peer);
+
+        for entry in [forwarding, arp] {
+            let entry = entry.ifindex(device).link_layer_address(&mac);
+            let request = self.handle.neighbour().replace(entry.build());
+            request.execute().await.map_err(to_io)?;
+        }
+        Ok(())
     }
 
     /// Removes the device's neighbour and forwarding entries for other addresses than these.
@@ -277,13 +292,18 @@ impl Netlink {
             AddressFamily::Inet6,
             AddressFamily::Bridge,
         ] {
-            let entries = self.handle.neighbours().get().set_address_family(family);
-            let entries: Vec<_> = entries.execute().try_collect().await.map_err(to_io)?;
-            for entry in entries {
+            let dump = || {
+                self.handle
+                    .neighbour()
+                    .dump()
+                    .match_family(family)
+                    .execute()
+            };
+            for entry in complete_dump(dump).await? {
                 let stale = destination(&entry)
                     .is_some_and(|address| !address.is_multicast() && !keep.contains(&address));
                 if entry.header.ifindex == device && stale {
-                    let deletion = self.handle.neighbours().del(entry);
+                    let deletion = self.handle.neighbour().del(entry);
                     deletion.execute().await.map_err(to_io)?;
                 }
             }
@@ -293,24 +313,19 @@ impl Netlink {
 
     /// Our routes with this metric, by destination.
     pub async fn routes(&self, metric: u32) -> io::Result<BTreeMap<IpNet, RouteMessage>> {
-        let mut ours = self
-            .routes_of(RouteMessageBuilder::<Ipv4Addr>::new().build(), metric)
-            .await?;
-        ours.extend(
-            self.routes_of(RouteMessageBuilder::<Ipv6Addr>::new().build(), metric)
-                .await?,
-        );
+        let mut ours = self.routes_of(AddressFamily::Inet, metric).await?;
+        ours.extend(self.routes_of(AddressFamily::Inet6, metric).await?);
         Ok(ours)
     }
 
     async fn routes_of(
         &self,
-        family: RouteMessage,
+        family: AddressFamily,
         metric: u32,
     ) -> io::Result<BTreeMap<IpNet, RouteMessage>> {
-        let mut all = self.handle.route().get(family).execute();
+        let dump = || self.handle.route().dump().match_family(family).execute();
         let mut ours = BTreeMap::new();
-        while let Some(route) = all.try_next().await.map_err(to_io)? {
+        for route in complete_dump(dump).await? {
             if route.header.protocol != RouteProtocol::from(ROUTE_PROTOCOL)
                 || !route.attributes.contains(&RouteAttribute::Priority(metric))
             {
@@ -333,20 +348,18 @@ impl Netlink {
     }
 
     pub async fn replace_route(&self, to: IpNet, hop: NextHop, metric: u32) -> io::Result<()> {
-        let route = RouteMessageBuilder::<IpAddr>::new()
+        let route = RouteMessageBuilder::<IpAddr>::new_static()
             .destination_prefix(to.network(), to.prefix_len())
-            .map_err(io::Error::other)?
             .protocol(RouteProtocol::from(ROUTE_PROTOCOL))
             .priority(metric);
         let route = match hop {
             NextHop::Gateway(host) => route.gateway(host),
-            NextHop::Device(device) => Ok(route.output_interface(device)),
+            NextHop::Device(device) => route.output_interface(device),
             NextHop::OnLink { device, peer } => {
                 route.output_interface(device).onlink().gateway(peer)
             }
         };
-        let route = route.map_err(io::Error::other)?;
-        let request = self.handle.route().add(route.build()).replace();
+        let request = self.handle.route().replace(route.build());
         request.execute().await.map_err(to_io)
     }
 
@@ -358,6 +371,20 @@ impl Netlink {
             .await
             .map_err(to_io)
     }
+}
+
+/// Dumps a table again if it changed meanwhile, as it does whenever a pod starts.
+async fn complete_dump<T, S>(dump: impl Fn() -> S) -> io::Result<Vec<T>>
+where
+    S: Stream<Item = Result<T, rtnetlink::Error>>,
+{
+    for _ in 0..DUMP_ATTEMPTS {
+        match dump().try_collect().await {
+            Err(rtnetlink::Error::IncompleteDump) => {}
+            result => return result.map_err(to_io),
+        }
+    }
+    Err(to_io(rtnetlink::Error::IncompleteDump))
 }
 
 fn destination(entry: &NeighbourMessage) -> Option<IpAddr> {
@@ -382,5 +409,31 @@ fn to_io(error: rtnetlink::Error) -> io::Error {
     match error {
         rtnetlink::Error::NetlinkError(message) => message.to_io(),
         other => io::Error::other(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    async fn dump_interrupted(times: usize) -> io::Result<Vec<usize>> {
+        let attempts = Cell::new(0);
+        complete_dump(|| {
+            attempts.set(attempts.get() + 1);
+            let mut entries = vec![Ok(attempts.get())];
+            if attempts.get() <= times {
+                entries.push(Err(rtnetlink::Error::IncompleteDump));
+            }
+            futures::stream::iter(entries)
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn an_interrupted_dump_is_discarded_and_repeated() {
+        assert_eq!(dump_interrupted(0).await.unwrap(), [1]);
+        assert_eq!(dump_interrupted(2).await.unwrap(), [3]);
+        assert!(dump_interrupted(DUMP_ATTEMPTS).await.is_err());
     }
 }

@@ -233,8 +233,9 @@ impl PortRules<'_> {
             text.chars().filter(allowed).take(MAX_NAME_CHARS).collect()
         };
         let digest = Sha256::digest(format!("{}/{namespace}{name}", namespace.len()));
+        let digest = hex::encode(&digest[..6]);
         format!(
-            "{}/{}/{}/{}/{digest:.12x}",
+            "{}/{}/{}/{}/{digest}",
             plain(namespace),
             plain(name),
             self.port.protocol.lowercase(),

@@ -37,11 +37,14 @@ impl Source {
     /// `persistent` is the PersistentVolume of the volume's claim, or null. None if no CSI driver has the volume.
     pub fn of(pod: &Pod, volume: &Volume, persistent: &Value) -> Option<Self> {
         if let Some(inline) = &volume.csi {
-            let digest = Sha256::digest(format!("{}{}", pod.metadata.uid, volume.name));
+            let digest = hex::encode(Sha256::digest(format!(
+                "{}{}",
+                pod.metadata.uid, volume.name
+            )));
             return Some(Source {
                 spec_name: volume.name.clone(),
                 driver: inline.driver.clone(),
-                handle: format!("csi-{digest:x}"),
+                handle: format!("csi-{digest}"),
                 is_inline: true,
                 is_read_only: inline.read_only,
                 fs_type: inline.fs_type.clone(),
@@ -80,10 +83,10 @@ impl Source {
     }
 
     pub fn staging_path(&self, root: &Path) -> PathBuf {
-        let digest = Sha256::digest(&self.handle);
+        let digest = hex::encode(Sha256::digest(&self.handle));
         root.join(PLUGIN_DIR).join(match self.is_block {
             true => format!("volumeDevices/staging/{}", self.spec_name),
-            false => format!("{}/{digest:x}/globalmount", self.driver),
+            false => format!("{}/{digest}/globalmount", self.driver),
         })
     }
 

@@ -35,7 +35,7 @@ pub(crate) async fn for_request(
         _ if !is_custom => Ok(call.catalog.clone()),
         (Some(moment), None) => Ok(catalogs.at(moment.revision())),
         (Some(moment), Some(_)) => catalogs.try_at(moment.revision()),
-        (None, None) => for_discovery(call, Some(group).filter(|_| root == Some("apis"))).await,
+        (None, None) => for_discovery(call, (root == Some("apis")).then_some(group)).await,
         (None, Some(path)) => for_custom_resource(call, path).await,
     }
 }

@@ -198,7 +198,7 @@ impl Page<'_> {
 
     /// Where the caller must be allowed to list a kind.
     fn namespace_of(&self, kind: &Kind) -> Text {
-        let namespace = Some(self.call.query.text("namespace")).filter(|_| kind.namespaced);
+        let namespace = kind.namespaced.then(|| self.call.query.text("namespace"));
         namespace.unwrap_or_default().into()
     }
 

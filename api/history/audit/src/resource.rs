@@ -48,7 +48,7 @@ pub async fn with_custom_kinds(
 /// Whether the caller may learn that this kind exists or existed.
 pub(super) fn is_known(call: &RequestContext, viewer: &Viewer, kind: &Kind) -> bool {
     let (resource, current) = (kind.resource(), call.api.catalogs().current());
-    let namespace = Some(call.query.text("namespace")).filter(|_| kind.namespaced);
+    let namespace = kind.namespaced.then(|| call.query.text("namespace"));
     current.by_resource(&resource).is_some()
         || viewer.sees(&Key::new(resource, namespace.unwrap_or_default(), ""))
 }

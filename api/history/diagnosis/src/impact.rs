@@ -45,7 +45,7 @@ impl<'a> Impact<'a> {
                 ..scene.earlier(baseline.unwrap_or(event.first - 1))
             },
             changed: seen.map(|it| it.key.clone()).collect(),
-            release: Some(event).filter(|_| events.len() == 1 && baseline.is_none()),
+            release: (events.len() == 1 && baseline.is_none()).then_some(event),
         })
     }
 

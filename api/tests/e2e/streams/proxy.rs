@@ -95,10 +95,7 @@ pub fn check(kubectl: &Kubectl, port: u16) {
         seen.contains("\r\n\r\nPUT /a%2Fb/?x=1&y=%20&timeout=soon HTTP/1.1\n"),
         "{seen}"
     );
-    assert!(
-        seen.contains(&format!("{:x}", Sha256::digest(&body))),
-        "{seen}"
-    );
+    assert!(seen.contains(&hex::encode(Sha256::digest(&body))), "{seen}");
 
     let (mut echo, mut echoed) = (upgrade(port).unwrap(), [0; 4]);
     echo.write_all(b"ping").unwrap();

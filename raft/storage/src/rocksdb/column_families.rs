@@ -305,9 +305,9 @@ mod tests {
         ] {
             check_range(reader, model, from, to);
         }
-        let keys: Vec<_> = [b'd', b'e', b'f', b'\xff']
-            .into_iter()
-            .flat_map(|prefix| (0..9).map(move |number| vec![prefix, number]))
+        let keys: Vec<_> = b"def\xff"
+            .iter()
+            .flat_map(|&prefix| (0..9).map(move |number| vec![prefix, number]))
             .collect();
         let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
         let values = reader.multi_get(&keys).unwrap();
@@ -338,7 +338,7 @@ mod tests {
                 let before = (disk.view().unwrap(), model.clone());
                 let mut batch = Batch::new();
                 for _ in 0..=below(4) {
-                    let prefix = [b'd', b'e', b'f', b'\xff'][below(4) as usize];
+                    let prefix = b"def\xff"[below(4) as usize];
                     let key = vec![prefix, below(9) as u8];
                     match below(8) {
                         0 | 1 => {
@@ -406,7 +406,7 @@ mod tests {
         let before = DiskOptions::without_wal();
         let disk = RocksDb::open(folder.path(), "state", &before).unwrap();
         let mut batch = Batch::new();
-        for prefix in [b'd', b'e', b'f'] {
+        for prefix in *b"def" {
             (0..9).for_each(|number| batch.put(vec![prefix, number], vec![number; 600]));
         }
         disk.write(batch, Synced::Yes).unwrap();

@@ -98,8 +98,7 @@ impl Reclaimer {
         loop {
             let began = Instant::now();
             let count = |left: u32| left.checked_sub(1);
-            let result = match checks_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
-            {
+            let result = match checks_left.try_update(Ordering::Relaxed, Ordering::Relaxed, count) {
                 Ok(_) => self.cycle(began < rest_until),
                 Err(_) => Ok(false),
             };

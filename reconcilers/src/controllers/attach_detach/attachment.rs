@@ -20,7 +20,7 @@ pub(super) const ATTACHMENTS_BY_NODE: Index = Index {
 /// The name that Kubernetes gives it. Some drivers compute it themselves.
 pub fn attachment_name(driver: &str, handle: &str, node: &str) -> String {
     let digest = Sha256::digest(format!("{handle}{driver}{node}"));
-    format!("csi-{digest:x}")
+    format!("csi-{}", hex::encode(digest))
 }
 
 pub(super) struct Attachment {

@@ -52,5 +52,5 @@ impl Sets {
 
 /// Long enough that no team can find content with the name of another's.
 pub fn name_after(prefix: &str, content: &str) -> String {
-    format!("{prefix}-{:.32x}", Sha256::digest(content))
+    format!("{prefix}-{}", hex::encode(&Sha256::digest(content)[..16]))
 }

@@ -5,16 +5,15 @@ use futures::TryStreamExt;
 use ipnet::IpNet;
 use nix::errno::Errno;
 use nix::net::if_::{if_indextoname, if_nametoindex};
-use rtnetlink::packet_route::address::{
-    AddressAttribute, AddressHeaderFlags, AddressMessage, CacheInfo,
-};
-use rtnetlink::{AddressAddRequest, Handle};
+use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
+use rtnetlink::{AddressMessageBuilder, Handle};
 use std::io;
 use std::net::IpAddr;
 use tokio_util::task::AbortOnDropHandle;
 
 /// The kernel removes an address up to a second after its lifetime.
 const LIFETIME_S: u32 = 2;
+const DUMP_ATTEMPTS: usize = 10;
 
 pub(super) struct Interface {
     name: String,
@@ -32,10 +31,15 @@ struct Assigned {
 impl Interface {
     pub async fn find(config: &VirtualIp) -> io::Result<Self> {
         let (connection, netlink, _) = rtnetlink::new_connection()?;
+        let connection = async {
+            if let Err(error) = connection.await {
+                tracing::warn!(%error, "the netlink connection failed");
+            }
+        };
         let connection = tokio::spawn(tasks::finite("netlink", connection));
         let connection = AbortOnDropHandle::new(connection);
-        let messages = netlink.address().get().execute().try_collect::<Vec<_>>();
-        let messages = messages.await.map_err(to_io)?;
+
+        let messages = addresses(&netlink).await.map_err(to_io)?;
         let assigned = Vec::from_iter(messages.iter().filter_map(Assigned::of));
         let on_link = on_link(config.address, &assigned).map_err(io::Error::other)?;
         let name = match (&config.interface, on_link) {
@@ -61,24 +65,20 @@ impl Interface {
 
     /// Adds the address, or restarts its lifetime.
     pub async fn renew(&self, address: IpAddr) -> io::Result<()> {
-        let mut request = self.request(address)?.replace();
-        let message = request.message_mut();
         // An address that is not preferred is never the source of the host's own IPv6 connections.
-        let mut lifetime = CacheInfo::default();
-        (lifetime.ifa_valid, lifetime.ifa_preferred) = (LIFETIME_S, 0);
-        message
-            .attributes
-            .push(AddressAttribute::CacheInfo(lifetime));
+        let mut message = self.message(address)?.lifetimes(0, LIFETIME_S).build();
         if address.is_ipv6() {
             // Duplicate address detection would find the former holder.
-            message.header.flags = AddressHeaderFlags::Nodad;
+            message.header.flags = AddressHeaderFlags::NoDad;
         }
+
+        let request = self.netlink.address().replace(message);
         request.execute().await.map_err(to_io)
     }
 
     /// Succeeds also if the interface does not have the address.
     pub async fn remove(&self, address: IpAddr) -> io::Result<()> {
-        let message = self.request(address)?.message_mut().clone();
+        let message = self.message(address)?.build();
         let removed = self.netlink.address().del(message).execute().await;
         match removed.map_err(to_io) {
             Err(error) if error.raw_os_error() == Some(Errno::EADDRNOTAVAIL as i32) => Ok(()),
@@ -87,12 +87,25 @@ impl Interface {
     }
 
     /// The address is a /32 or /128, so it changes no route. The index is looked up each time, because an interface can be re-created.
-    fn request(&self, address: IpAddr) -> io::Result<AddressAddRequest> {
+    fn message(&self, address: IpAddr) -> io::Result<AddressMessageBuilder<IpAddr>> {
         let index = if_nametoindex(self.name.as_str())
             .map_err(|_| io::Error::other(format!("there is no interface {}", self.name)))?;
         let prefix = IpNet::from(address).prefix_len();
-        Ok(self.netlink.address().add(index, address, prefix))
+        Ok(AddressMessageBuilder::<IpAddr>::new()
+            .ifindex(index)
+            .address(address, prefix))
     }
+}
+
+/// The host's addresses. They are dumped again if they changed meanwhile.
+async fn addresses(netlink: &Handle) -> Result<Vec<AddressMessage>, rtnetlink::Error> {
+    for _ in 0..DUMP_ATTEMPTS {
+        match netlink.address().dump().execute().try_collect().await {
+            Err(rtnetlink::Error::IncompleteDump) => {}
+            result => return result,
+        }
+    }
+    Err(rtnetlink::Error::IncompleteDump)
 }
 
 impl Assigned {

@@ -193,10 +193,7 @@ fn copy_fields(
         if later.iter().any(is_key) {
             write(name.as_bytes(), value.take());
         }
-        write(
-            &key,
-            Some(own).filter(|_| ![SEALED, name].iter().any(is_key)),
-        );
+        write(&key, (![SEALED, name].iter().any(is_key)).then_some(own));
     }
     write(name.as_bytes(), value);
     json.push(b'}');

@@ -55,7 +55,7 @@ impl PrivateKey {
         let invalid = |error: jsonwebtoken::errors::Error| error.to_string();
         let mut jwk = Jwk::from_encoding_key(&secret, ALGORITHM).map_err(invalid)?;
         let thumbprint = jwk.thumbprint(ThumbprintHash::SHA256).map_err(invalid)?;
-        let mut id = format!("{:x}", Sha256::digest(thumbprint));
+        let mut id = hex::encode(Sha256::digest(thumbprint));
         id.truncate(ID_CHARS);
         jwk.common.key_id = Some(id.clone());
         jwk.common.public_key_use = Some(PublicKeyUse::Signature);

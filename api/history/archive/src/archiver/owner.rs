@@ -119,7 +119,7 @@ impl Ownership {
             .watched
             .filter(|(seen, _)| *seen == version)
             .unwrap_or((version, Instant::now()));
-        self.watched = Some(watched).filter(|_| !is_free);
+        self.watched = (!is_free).then_some(watched);
         is_free || watched.1.elapsed() >= EXPIRY
     }
 }

@@ -112,8 +112,10 @@ fn find(
 
 fn version_of(key: &Key) -> Option<(&str, u64)> {
     let (release, version) = key.name.strip_prefix(PREFIX)?.rsplit_once(".v")?;
-    Some((release, version.parse::<u32>().ok()?.into()))
-        .filter(|_| STORAGE.contains(&&*key.resource))
+    let version = version.parse::<u32>().ok()?.into();
+    STORAGE
+        .contains(&&*key.resource)
+        .then_some((release, version))
 }
 
 fn action(version: &Object) -> Option<String> {

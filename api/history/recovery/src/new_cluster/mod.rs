@@ -278,7 +278,7 @@ fn new_lineage(before: &View, now: &View, asked: &RestoreOptions) -> lineage::Li
     };
     lineage::Lineage {
         is_drill: asked.is_drill,
-        predecessor: Some(predecessor).filter(|_| !asked.is_drill),
+        predecessor: (!asked.is_drill).then_some(predecessor),
         ..lineage::after(before, now.time())
     }
 }

@@ -48,7 +48,7 @@ pub fn core_versions(server_address: &str) -> Value {
 
 /// A digest of a document, for its ETag.
 pub fn hash(document: &Value) -> String {
-    format!("{:X}", Sha256::digest(document.to_string()))
+    hex::encode_upper(Sha256::digest(document.to_string()))
 }
 
 /// The rendered documents.

@@ -104,7 +104,7 @@ impl OpenApi {
         let mut digest = Sha256::new();
         self.v2_sections()
             .for_each(|(section, _)| digest.update(section.hash()));
-        format!("{:X}", digest.finalize())
+        hex::encode_upper(digest.finalize())
     }
 
     /// `/openapi/v2`, in JSON.

@@ -56,7 +56,7 @@ impl Section {
                 ));
                 digest.update(kind.schema().row.as_bytes());
             }
-            format!("{:X}", digest.finalize())
+            hex::encode_upper(digest.finalize())
         })
     }
 

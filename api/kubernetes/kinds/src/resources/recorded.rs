@@ -268,10 +268,7 @@ fn replay_create(kind: &Kind, path: &str, step: &Value) -> Option<Replayed> {
     let found = judge(step, answered, &object)?;
     // As apply would stamp it.
     object["metadata"]["uid"] = json!("u");
-    Some((
-        Some(object).filter(|_| step["expect"]["status"] == 201),
-        found,
-    ))
+    Some(((step["expect"]["status"] == 201).then_some(object), found))
 }
 
 fn replay_update(

@@ -112,13 +112,13 @@ async fn up(request: Request) -> Result<ExitCode> {
         }
         Ok(false) => {
             progress.rest();
-            stop(&mut supervisor, &progress, &mut interrupts).await;
+            let _ = stop(&mut supervisor, &progress, &mut interrupts).await;
             bail!("interrupted before the cluster was ready");
         }
         Err(error) => {
             progress.rest();
             eprint_line("the cluster failed to start; stopping its processes");
-            stop(&mut supervisor, &progress, &mut interrupts).await;
+            let _ = stop(&mut supervisor, &progress, &mut interrupts).await;
             Err(error)
         }
     }

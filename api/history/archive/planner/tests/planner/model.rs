@@ -156,7 +156,7 @@ impl Model {
                 ..defaults
             },
             schedule: &self.schedule,
-            writer: Some(writer).filter(|_| self.value("role").is_none()),
+            writer: self.value("role").is_none().then_some(writer),
             reader: archived.map(|_| Reader {
                 prover: prover.filter(|_| self.value("role") == Some("prover")),
             }),

@@ -95,7 +95,7 @@ pub async fn follow_servers(
     changed: impl Fn(Vec<String>),
 ) {
     let own = files(&data_dir);
-    for round in 0_usize.. {
+    for round in 0..usize::MAX {
         // Each round starts at another server, so that one that is cut off does not keep the list stale.
         let mut servers = [&configured[..], &joined.servers].concat();
         let first = round % servers.len().max(1);

@@ -39,7 +39,7 @@ pub struct Unstored {
 
 /// Takes one of them; false: none is left.
 fn take(left: &AtomicUsize) -> bool {
-    let taken = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+    let taken = left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
         left.checked_sub(1)
     });
     taken.is_ok()

@@ -72,7 +72,7 @@ impl Moving {
     async fn goes_on(&self) {
         let left = self
             .moves
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |moves| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |moves| {
                 moves.checked_sub(1)
             });
         if left.is_ok() {

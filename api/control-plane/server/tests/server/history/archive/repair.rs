@@ -59,7 +59,7 @@ async fn what_is_gone_is_archived_again() {
             segment_bytes: 4_000,
             ..scene.source()
         };
-        let known = Some(&known).filter(|_| knows);
+        let known = knows.then_some(&known);
         let written = write(&scene.archive, &source, known, |_| {}).await.unwrap();
         assert!(written.files <= most_files, "{row}: {written:?}");
         scene.written = vec![written.revision];
