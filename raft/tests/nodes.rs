@@ -12,6 +12,7 @@ mod rollback;
 mod snapshot;
 mod step_down;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -369,10 +370,10 @@ async fn a_deposed_leader_gets_no_read_from_a_followers_later_vote() {
         eventually(async || (1..=3).find(|id| *id != old && cluster.node(*id).status().leads()))
             .await;
     cluster.node(new).append(payload(1), None).await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         cluster.node(old).read_index().await,
         Err(raft::ReadError::NoLeader(_))
-    ));
+    );
 }
 
 /// Acts as an earlier release, whose read index requests carry no vote.

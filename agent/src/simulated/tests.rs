@@ -1,5 +1,6 @@
 //! Tests simulated nodes against a fake server, on a paused clock.
 
+use std::assert_matches;
 use std::sync::Mutex;
 
 use futures::StreamExt;
@@ -140,7 +141,7 @@ async fn a_pod_runs_and_goes() {
     assert_eq!(phase(&next(&mut up).await), "Pending@1 -");
     assert_eq!(phase(&next(&mut up).await), "Running@1 100.64.1.2");
     say(&down, pod(3, true)).await;
-    assert!(matches!(next(&mut up).await, Up::PodGone(gone) if gone.uid == "u"));
+    assert_matches!(next(&mut up).await, Up::PodGone(gone) if gone.uid == "u");
     task.abort();
 }
 

@@ -1,5 +1,6 @@
 //! `serve` between a real WebSocket client and a scripted runtime.
 
+use std::assert_matches;
 use std::io::Write;
 
 use futures::{SinkExt, StreamExt};
@@ -126,7 +127,7 @@ async fn v5_carries_input_resize_half_close_output_and_status() {
     assert_eq!(receive(&mut client).await, "\x01out");
     assert_eq!(receive(&mut client).await, "\x03{}");
     let last = client.next().await.unwrap().unwrap();
-    assert!(matches!(last, Message::Close(Some(frame)) if u16::from(frame.code) == 1000));
+    assert_matches!(last, Message::Close(Some(frame)) if u16::from(frame.code) == 1000);
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,7 +168,7 @@ async fn other_protocols_and_refusals_are_passed_through() {
     let (client, _, head) = connect(TERMINAL, "v4.channel.k8s.io", refusal).await;
     assert!(head.starts_with("GET /exec/token HTTP/1.1\r\n"), "{head}");
     assert!(head.contains("sec-websocket-protocol: v4.channel.k8s.io"));
-    assert!(matches!(client, Err(Error::Http(response)) if response.status() == 403));
+    assert_matches!(client, Err(Error::Http(response)) if response.status() == 403);
 }
 
 #[tokio::test(start_paused = true)]

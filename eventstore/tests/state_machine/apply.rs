@@ -2,6 +2,7 @@
 
 use crate::builders::*;
 use eventstore::*;
+use std::assert_matches;
 
 /// The outcome as text.
 fn describe(outcome: &Outcome) -> String {
@@ -329,10 +330,7 @@ fn a_round_with_a_digest_needs_level_4() {
     assert!(log.apply(vec![digested(3)]).events.is_empty());
     log.propose(proposal(4, Command::RaiseVersion { level: 4 }));
     let (event, _) = log.apply(vec![digested(5)]).events.remove(0);
-    assert!(matches!(
-        event.envelope.happened.round(),
-        Some((_, Some(_)))
-    ));
+    assert_matches!(event.envelope.happened.round(), Some((_, Some(_))));
     assert_eq!(log.state.view().round, event.revision());
 }
 
@@ -887,12 +885,12 @@ fn a_pruning_that_was_planned_under_another_policy_is_rejected() {
             policy: policy.clone(),
         },
     ));
-    assert!(matches!(
+    assert_matches!(
         log.propose(prune(103, None)),
         Outcome::Rejected(why) if matches!(*why, Rejection::Expectation { .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         log.propose(prune(104, Some(&policy))),
         Outcome::Accepted { .. }
-    ));
+    );
 }

@@ -7,6 +7,7 @@
 use crate::builders::*;
 use eventstore::*;
 use serde::{Serialize, de::DeserializeOwned};
+use std::assert_matches;
 use std::fmt::{Debug, Write};
 use uuid::Uuid;
 
@@ -547,16 +548,13 @@ fn invalid_encodings_are_errors() {
     ] {
         assert_eq!(decode::<ProposalId>(bytes).unwrap_err().to_string(), want);
     }
-    assert!(matches!(
+    assert_matches!(
         decode::<ProposalId>(&good[..good.len() - 1]),
         Err(CodecError::Decode(_))
-    ));
+    );
     // A length above the limit is refused before any allocation.
     let claims = [&good[..2], &[253, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0]].concat();
-    assert!(matches!(
-        decode::<Vec<u8>>(&claims),
-        Err(CodecError::Decode(_))
-    ));
+    assert_matches!(decode::<Vec<u8>>(&claims), Err(CodecError::Decode(_)));
 }
 
 #[test]

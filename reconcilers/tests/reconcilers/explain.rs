@@ -5,6 +5,7 @@ use eventstore::{Intent, Key};
 use reconcilers::scheduler::Scheduler;
 use reconcilers::{Limits, Waiting, run_round, waiting_for};
 use serde_json::json;
+use std::assert_matches;
 
 fn put_pod(bed: &mut Bed, name: &str, cpu: &str) -> Key {
     let key = Key::new("pods", "default", name);
@@ -40,7 +41,7 @@ fn a_trace_follows_the_round_and_is_bounded() {
         let trace = scheduler.trace_bind(&bed.world, &round, &decided.key, intent);
         let trace = trace.unwrap();
         let best = &trace.candidates[0];
-        assert!(matches!(intent, Intent::Bind { node, .. } if *node == best.node));
+        assert_matches!(intent, Intent::Bind { node, .. } if *node == best.node);
         assert_eq!((trace.nodes, trace.feasible), (70, 25 - earlier));
         let weighted = trace.weights.iter().zip(&best.scores);
         let total: i64 = weighted.map(|((_, weight), score)| weight * score).sum();

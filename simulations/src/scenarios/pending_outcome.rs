@@ -6,6 +6,7 @@ use eventstore::{Actor, Cause, Command, Intent};
 use futures::future::join_all;
 use http::{Method, StatusCode};
 use replica::{Draft, ProposeError};
+use std::assert_matches;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -39,7 +40,7 @@ fn check(rejected_before: bool) {
             let draft = draft(Intent::Release, Command::Release { name });
             let deadline = Instant::now() + Duration::from_secs(10);
             let proposed = replica.propose(&mut request, draft, deadline).await;
-            assert!(matches!(proposed, Err(ProposeError::Rejected(_))));
+            assert_matches!(proposed, Err(ProposeError::Rejected(_)));
         }
 
         for server in &harness.cluster.servers {
@@ -49,7 +50,7 @@ fn check(rejected_before: bool) {
         let draft = draft(Intent::Hold, Command::Hold { name, revision });
         let deadline = Instant::now() + CALLER_TIMEOUT;
         let proposed = replica.propose(&mut request, draft, deadline).await;
-        assert!(matches!(proposed, Err(ProposeError::Unknown(_))));
+        assert_matches!(proposed, Err(ProposeError::Unknown(_)));
         let queries = (0..QUERIES).map(async |number| {
             sleep(QUERY_INTERVAL * number).await;
             harness.call(leader, Method::GET, &path, None).await

@@ -7,6 +7,7 @@ use crate::invariants::leaks::Incarnations;
 use crate::invariants::{HistoryInvariant, Violation, fenced::Fenced};
 use eventstore::{Actor, Cause, Command, Intent, Rejection};
 use replica::{Draft, ProposeError};
+use std::assert_matches;
 use tokio::time::Instant;
 
 /// If the late write is accepted, what the invariant says of it.
@@ -59,10 +60,10 @@ async fn late_write(bug: Option<InjectedBug>) -> Result<Option<Violation>, Propo
 #[test]
 fn a_superseded_session_is_fenced_and_an_unfenced_one_is_caught() {
     run_scenario(async {
-        assert!(matches!(
+        assert_matches!(
             late_write(None).await,
             Err(ProposeError::Rejected(Rejection::Fenced { .. }))
-        ));
+        );
     });
     run_scenario(async {
         let violation = late_write(Some(InjectedBug::UnfencedSession))

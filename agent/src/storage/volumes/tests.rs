@@ -3,6 +3,7 @@
 mod as_the_kubelet;
 mod container;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
@@ -284,7 +285,7 @@ fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
     fs::rename(&logs, logs.with_file_name("moved")).unwrap();
     std::os::unix::fs::symlink(&outside, &logs).unwrap();
     assert!(Path::new(&found[0].host_path).join("own").exists());
-    assert!(matches!(attempt(2), Err(VolumeError::Escapes(_))));
+    assert_matches!(attempt(2), Err(VolumeError::Escapes(_)));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use eventstore_disk::backup::{Base, Continue, LoadError, Loader, Merge, Segment}
 use eventstore_disk::{ReadError, Store, StoreConfig, WatchRequest};
 use seams::{Batch, Directory, Synced};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -197,7 +198,7 @@ fn renewals_leave_nothing_and_digests_stay() {
             from: 15,
         })
     };
-    assert!(matches!(watch(LEASES), Err(ReadError::Compacted { .. })));
+    assert_matches!(watch(LEASES), Err(ReadError::Compacted { .. }));
     fixture.store.flush().unwrap();
     drop(fixture);
     assert_eq!(records(&directory, "state", b"vcoordination").len(), 4);

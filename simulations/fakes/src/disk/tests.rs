@@ -1,6 +1,7 @@
 //! Tests of the fake disk: the seam's contract, crashes and injected faults.
 
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn satisfies_the_disk_and_directory_contracts() {
@@ -25,7 +26,7 @@ fn crash_keeps_synced_batches_and_a_prefix_of_the_rest() {
                 .unwrap();
         }
         disks.crash();
-        assert!(matches!(disk.get(&[0]), Err(DiskError::Closed { .. })));
+        assert_matches!(disk.get(&[0]), Err(DiskError::Closed { .. }));
         let disk = disks
             .directory()
             .open("d", &DiskOptions::with_wal())

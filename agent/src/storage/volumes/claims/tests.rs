@@ -1,5 +1,6 @@
 //! Claims and the directories of built-in volumes, in a temporary data directory.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
@@ -237,7 +238,7 @@ fn a_volume_with_options_is_mounted_again_after_a_reboot() {
         assert_eq!(fs::read_to_string(&file).unwrap(), "data");
         assert!(fs::write(&file, "").is_err());
         unmount_below(dirs.root()).unwrap();
-        assert!(matches!(mount(), Err(VolumeError::NotMounted(_))));
+        assert_matches!(mount(), Err(VolumeError::NotMounted(_)));
     }
     node.prepare(&dirs).unwrap();
     clean_up(&dirs).unwrap();

@@ -8,6 +8,7 @@ mod moment;
 use eventstore::json::{MAX_DEPTH, RESERVED_KEY};
 use protocol::*;
 use serde_json::from_str;
+use std::assert_matches;
 
 #[test]
 #[allow(
@@ -34,10 +35,7 @@ fn answers_of_other_releases_are_read_and_printed_unchanged() {
     assert_eq!((member.id, member.role.as_str()), (4, "witness"));
     assert_eq!(member.build.version, None);
     assert_eq!(to_json(&list), text);
-    assert!(matches!(
-        from_str(r#"{"type":"hint"}"#),
-        Ok(ReplayLine::Other)
-    ));
+    assert_matches!(from_str(r#"{"type":"hint"}"#), Ok(ReplayLine::Other));
 }
 
 #[test]

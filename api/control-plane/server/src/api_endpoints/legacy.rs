@@ -38,6 +38,7 @@ fn operation(stored: Option<Value>, servers: &Servers) -> Option<Operation> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn live_servers_are_listed_and_written_only_when_they_change() {
@@ -51,9 +52,9 @@ mod tests {
             json!([{"addresses": [{"ip": "10.0.0.1"}], "ports": [{"name": "https", "port": 6443, "protocol": "TCP"}]}])
         );
         assert_eq!(operation(Some(created.clone()), &servers(1)), None);
-        assert!(matches!(
+        assert_matches!(
             operation(Some(created), &servers(2)),
             Some(Operation::Update(_))
-        ));
+        );
     }
 }

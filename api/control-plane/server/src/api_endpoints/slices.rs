@@ -100,6 +100,7 @@ mod tests {
     use eventstore::{Body, Change, Intent, Mutation};
     use kinds::catalog::Catalog;
     use replica::Draft;
+    use std::assert_matches;
     use uuid::Uuid;
 
     fn admitted(view: &View, writes: Vec<(Key, Operation)>) -> Draft {
@@ -149,7 +150,7 @@ mod tests {
             proposals: vec![proposal],
         };
         let applied = state.apply(Position { term: 1, index }, &entry);
-        assert!(matches!(applied.outcomes[0].1, Outcome::Accepted { .. }));
+        assert_matches!(applied.outcomes[0].1, Outcome::Accepted { .. });
     }
 
     /// `name port address…` of each slice.

@@ -204,6 +204,7 @@ mod tests {
     use eventstore_disk::{Store, StoreConfig};
     use raft_storage::FileDirectory;
     use seams::{SystemClock, SystemEntropy};
+    use std::assert_matches;
     use std::sync::Arc;
 
     fn founding(level: u32) -> Vec<Entry> {
@@ -267,7 +268,7 @@ mod tests {
                 events.extend(state.apply(Position { term: 2, index }, &entry).events);
             }
             let happened = |at: usize| &events[raised as usize + at].0.envelope.happened;
-            assert!(matches!(happened(0), EventKind::Restored { at: 4, .. }));
+            assert_matches!(happened(0), EventKind::Restored { at: 4, .. });
             assert!(
                 matches!(happened(1), EventKind::SessionOpened { node, .. } if &**node == "there")
             );

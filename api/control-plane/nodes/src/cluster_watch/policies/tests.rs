@@ -6,6 +6,7 @@ use eventstore::{
 };
 use replica::Draft;
 use serde_json::Value;
+use std::assert_matches;
 use uuid::Uuid;
 
 use super::*;
@@ -34,7 +35,7 @@ fn apply(state: &mut State, intent: Intent, command: Command) {
         proposals: vec![proposal],
     };
     let applied = state.apply(Position { term: 1, index }, &entry);
-    assert!(matches!(applied.outcomes[0].1, Outcome::Accepted { .. }));
+    assert_matches!(applied.outcomes[0].1, Outcome::Accepted { .. });
 }
 
 fn pod(node: &str, app: &str) -> Value {

@@ -30,6 +30,7 @@ use replica::config::{HistoryRetention, Retain};
 use replica::{compaction, pins};
 use seams::Directory;
 use serde_json::json;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -407,7 +408,7 @@ async fn the_new_cluster_says_what_it_was_made_of() {
         let envelope = &event.envelope;
         assert_eq!((envelope.cause.revision, envelope.id.uuid), before);
         let who = &envelope.actor;
-        assert!(matches!(who, Actor::User { user, .. } if &**user == "tester"));
+        assert_matches!(who, Actor::User { user, .. } if &**user == "tester");
         before.0 = envelope.last;
     }
     let names: Vec<String> = maps(&store).into_keys().collect();

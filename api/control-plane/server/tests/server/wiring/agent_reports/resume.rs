@@ -3,6 +3,7 @@
 use agent_protocol::proto::agents_server::Agents;
 use agent_protocol::proto::{ClusterUpdate, Held, WatchClusterRequest};
 use futures::StreamExt;
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use super::*;
@@ -102,7 +103,7 @@ async fn a_resumed_snapshot_has_only_the_changes() {
         .receive(|it| matches!(it, Down::SnapshotEnd(_)).then_some(()))
         .await;
     write(first, "PUT", &format!("{MAPS}/same"), map("same", "2")).await;
-    assert!(matches!(agent.receive(Some).await, Down::Object(it) if it.name == "same"));
+    assert_matches!(agent.receive(Some).await, Down::Object(it) if it.name == "same");
 
     // A recovery from one disk keeps the first half of the cluster's id.
     let mut recovered = resuming;

@@ -8,6 +8,7 @@ use replica::Draft;
 use replica::membership::stored;
 use security::authority::SERVERS_GROUP;
 use server::config::Joined;
+use std::assert_matches;
 use tokio::time::{Instant, sleep};
 
 const SERVERS: [&str; 3] = ["s1", "s2", "s3"];
@@ -386,9 +387,6 @@ async fn a_key_that_an_earlier_release_lost_counts_before_and_after_the_upgrade(
 
     cluster.remove("s2", "").await;
     cluster.until_upgraded().await;
-    assert!(matches!(
-        cluster.record().ca_key,
-        Some(CaKey::Needed { .. })
-    ));
+    assert_matches!(cluster.record().ca_key, Some(CaKey::Needed { .. }));
     cluster.assert_lost("the CA's key").await;
 }
