@@ -10,10 +10,10 @@ use std::process::Command;
 /// A part of some functions' names, and the one library that may define them.
 const OWNERS: [(&str, &str); 6] = [
     ("openraft::core::raft_core::RaftCore", "raft"),
-    ("Replica::start_unboxed::{{closure}}", "replica"),
-    ("Replica>::propose_unboxed::{{closure}}", "replica"),
+    ("Replica>::start_unboxed::{closure#0}", "replica"),
+    ("Replica>::propose_unboxed::{closure#0}", "replica"),
     ("replica::membership::reconcile::", "replica"),
-    ("server::listener::Listener::serve::{{closure}}", "server"),
+    ("listener::Listener>::serve::{closure#0}", "server"),
     ("hyper::proto::h2::server::Serving", "server"),
 ];
 const LIBRARIES: [&str; 5] = ["raft", "replica", "apiserver", "server", "simulations"];
