@@ -170,6 +170,8 @@ fn an_existing_cni_configuration_gets_services_and_dns() {
 #[test]
 #[ignore = "system"]
 fn the_agent_runs_without_huge_pages_and_its_pods_with_them() {
+    // This program's allocator has turned them off, which the agent would inherit.
+    nix::sys::prctl::set_thp_disable(false).unwrap();
     let cluster = Networked::new(&["server-1", "node-1"]);
     cluster.start_server("server-1", reckon());
     cluster.start_agent("node-1", reckon(), &[]);
