@@ -13,7 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const MAX_SUPPORTED_VERSION: u32 = 10;
+pub const MAX_SUPPORTED_VERSION: u32 = 11;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
 pub const VERSION_LATE_GRACE: u32 = 3;
@@ -44,6 +44,9 @@ pub const VERSION_COVERAGE: u32 = 9;
 
 /// From this level on, events name their request's credential, and servers record every sort of refusal.
 pub const VERSION_CREDENTIAL: u32 = 10;
+
+/// From this level on, the log records which member has a recovery key that nobody has collected.
+pub const VERSION_KEY_CUSTODY: u32 = 11;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

@@ -2,7 +2,7 @@
 name: reckon
 
 x-node: &node
-  image: ${RECKON_IMAGE:-reckon.local/node:0.6.0}
+  image: ${RECKON_IMAGE:-reckon.local/node:0.7.0}
   restart: unless-stopped
   stop_grace_period: 30s
 
