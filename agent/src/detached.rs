@@ -8,6 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use procfs::process::Process;
+
 /// One older file is kept.
 const MAX_LOG_BYTES: u64 = 16 << 20;
 /// A child would take these for its own.
@@ -43,6 +45,14 @@ pub fn command(name: &str, log: &Path) -> io::Result<Command> {
         command.env_remove(name);
     }
     Ok(command)
+}
+
+/// Processes that end during the listing are left out.
+pub fn processes() -> impl Iterator<Item = Process> {
+    procfs::process::all_processes()
+        .into_iter()
+        .flatten()
+        .flatten()
 }
 
 /// By copying, because the process keeps the file open.

@@ -15,6 +15,7 @@ from nodes import (  # noqa: F401
     firewall,
     handshakes,
     kept_pods,
+    moved_directory,
     pod_ranges,
     remedies,
     removed_pods,

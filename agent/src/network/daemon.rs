@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 
+use crate::{data_lock, detached};
 pub use process::run;
 
 /// What a daemon is started with. One with other settings than its agent's is replaced.
@@ -61,6 +62,17 @@ type Reply = Option<String>;
 
 fn directory(data_dir: &Path) -> PathBuf {
     data_dir.join("network-daemon")
+}
+
+/// The data directories for which a daemon serves this bridge. Its settings are its last argument.
+pub(crate) fn data_dirs(bridge: &str) -> impl Iterator<Item = PathBuf> {
+    detached::processes()
+        .filter(|process| process.uid().is_ok_and(|uid| uid == 0))
+        .filter_map(|process| {
+            serde_json::from_str::<Settings>(process.cmdline().ok()?.last()?).ok()
+        })
+        .filter(move |it| it.bridge == bridge && !data_lock::is_abandoned(&it.data_dir))
+        .map(|it| it.data_dir)
 }
 
 struct Connection(BufReader<UnixStream>);

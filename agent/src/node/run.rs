@@ -10,6 +10,7 @@ mod kernel;
 mod node_config;
 mod node_loop;
 mod notices;
+mod other_directory;
 mod plugin_upkeep;
 mod policy_events;
 mod registry_hosts;
@@ -155,6 +156,8 @@ pub enum AgentError {
     Image(#[from] ImageError),
     #[error("{0} is in use by another agent; stop that agent or choose another data directory")]
     InUse(PathBuf),
+    #[error(transparent)]
+    OtherDirectory(#[from] other_directory::OtherDirectory),
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
     #[error("failed to set up the node's network: {0}")]
@@ -242,9 +245,11 @@ impl Agent {
     async fn prepare(mut config: AgentConfig, choice: Choice) -> Result<Self, AgentError> {
         let (lock, logs_dir) = open_directories(&mut config)?;
         let data = config.data_dir.clone();
+        let names = Names::derive(&config.cluster, &config.node_name);
+        other_directory::check(&data, &names, &choice)?;
+
         let plugins = Plugins::open(config.root_dir.as_deref(), &data, &config.node_name).await;
         let plugins = plugins.map_err(|(path, error)| AgentError::Io { path, error })?;
-        let names = Names::derive(&config.cluster, &config.node_name);
         let node_ip = *config.node_ip.get_or_insert_with(|| {
             own_address(&config.servers).unwrap_or(std::net::Ipv4Addr::LOCALHOST.into())
         });

@@ -7,6 +7,7 @@ mod config;
 mod daemon;
 mod drop_ins;
 mod installed;
+mod shims;
 
 use std::fs;
 use std::io;
@@ -23,6 +24,7 @@ use crate::detached::stamp;
 use crate::runtime::features;
 use crate::storage::volumes;
 pub use installed::{Installed, find_installed};
+pub(crate) use shims::Shim;
 
 /// A unix socket's path has at most this many bytes (sun_path, less the NUL); containerd makes one more with `.ttrpc` appended.
 const LONGEST_SOCKET: usize = 107 - 6;
@@ -249,22 +251,11 @@ impl Containerd {
         &self.snapshotter
     }
 
-    /// The shims that serve our socket: each names it on its command line.
+    /// The shims that serve our socket.
     fn shims(&self) -> Vec<Pid> {
-        let socket = self.socket().to_string_lossy().into_owned();
-        let is_ours = |words: Vec<String>| {
-            words
-                .first()
-                .is_some_and(|program| program.ends_with("containerd-shim-runc-v2"))
-                && words.windows(2).any(|pair| pair == ["-address", &socket])
-        };
-        procfs::process::all_processes()
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter(|process| process.cmdline().is_ok_and(is_ours))
-            .map(|process| Pid::from_raw(process.pid))
-            .collect()
+        let socket = self.socket();
+        let ours = Shim::all().filter(|shim| shim.socket == socket);
+        ours.map(|shim| shim.pid).collect()
     }
 
     /// Ends it and its shims, and unmounts what they left. All sandboxes must be gone, else their processes stay without a shim.

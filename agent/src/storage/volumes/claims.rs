@@ -18,7 +18,7 @@ use types::pod::{HostPath, NfsVolume, Pod, Volume};
 
 use super::file_system::{FileSystem, format_if_blank};
 use super::{
-    LocalVolumes, PodDirs, Prepared, VolumeError, apply_fs_group, host_path, is_prepared,
+    LocalVolumes, PodDirs, Prepared, VolumeError, apply_fs_group, host_path, prepared,
     record_prepared,
 };
 use crate::session::objects::{Missing, Objects};
@@ -40,9 +40,13 @@ pub fn prepare_claims(
     local: &LocalVolumes,
 ) -> Result<(), VolumeError> {
     for volume in &pod.spec.volumes {
-        if is_prepared(dirs, &volume.name) {
+        if let Some(record) = prepared::read(dirs, &volume.name) {
+            if let Some(path) = local.moved_from(&record.path) {
+                record_prepared(dirs, &volume.name, &Prepared { path, ..record })?;
+            }
             continue;
         }
+
         let target = dirs.volume(&volume.name);
         let prepared = if let Some(nfs) = &volume.nfs {
             mount_nfs(nfs, Vec::new(), target)?

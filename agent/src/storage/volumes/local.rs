@@ -18,6 +18,7 @@ use super::{VolumeError, at, create_private_dir, remove_tree};
 use crate::proto::{VolumeAction, VolumeOrder, VolumeReport};
 use crate::session::outbox::Outbox;
 
+const DIRECTORY: &str = "volumes";
 const RETRY: Duration = Duration::from_secs(30);
 /// After so many failures an order waits for the next session, which repeats it.
 const MAX_ATTEMPTS: usize = 120;
@@ -30,7 +31,7 @@ pub struct LocalVolumes {
 
 impl LocalVolumes {
     pub fn new(data_dir: &Path) -> Self {
-        let root = data_dir.join("volumes");
+        let root = data_dir.join(DIRECTORY);
         let kept = KeptVolumes::default();
         Self { root, kept }
     }
@@ -40,6 +41,13 @@ impl LocalVolumes {
             true => Ok(self.root.join(id)),
             false => Err(VolumeError::Escapes(id.to_owned())),
         }
+    }
+
+    /// The present place of a volume whose `earlier` one is in another data directory.
+    pub(super) fn moved_from(&self, earlier: &Path) -> Option<PathBuf> {
+        let path = self.path(earlier.file_name()?.to_str()?).ok()?;
+        let has_moved = path != earlier && earlier.parent()?.ends_with(DIRECTORY);
+        (has_moved && path.is_dir()).then_some(path)
     }
 
     /// Where a directory is while it is being deleted.

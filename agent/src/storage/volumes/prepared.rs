@@ -38,7 +38,7 @@ pub fn record_prepared(
         .map_err(at(&file))
 }
 
-fn read(dirs: &PodDirs, volume_name: &str) -> Option<Prepared> {
+pub(super) fn read(dirs: &PodDirs, volume_name: &str) -> Option<Prepared> {
     let json = fs::read(file(dirs, volume_name)).ok()?;
     let prepared: Prepared = serde_json::from_slice(&json).ok()?;
     (!prepared.is_mount || is_mount_point(&prepared.path).unwrap_or(false)).then_some(prepared)

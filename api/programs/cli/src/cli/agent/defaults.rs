@@ -61,21 +61,31 @@ fn choose(data_dir: &Path, root: Option<&Path>, cni_dir: &Path) -> Result<Defaul
 
 fn claim(root: &Path, data_dir: &Path) -> io::Result<()> {
     let link = root.join(CLAIM);
-    if let Ok(holder) = link.canonicalize() {
-        return (holder == data_dir)
-            .then_some(())
-            .ok_or_else(|| io::Error::other(format!("the agent in {} has it", holder.display())));
+    match link.canonicalize() {
+        Ok(holder) if holder == data_dir => return Ok(()),
+        Ok(holder) if !is_copy(data_dir, &holder) => {
+            let why = format!("the agent in {} has it", holder.display());
+            return Err(io::Error::other(why));
+        }
+        _ => {}
     }
+
     let is_served =
         std::os::unix::net::UnixStream::connect(root.join("device-plugins/kubelet.sock")).is_ok();
     if is_served || root.join("cpu_manager_state").exists() {
         return Err(io::Error::other("a kubelet or another agent uses it"));
     }
     fs::create_dir_all(root)?;
-    if link.is_symlink() && !link.exists() {
+    if link.is_symlink() {
         fs::remove_file(&link)?;
     }
     std::os::unix::fs::symlink(data_dir, link)
+}
+
+/// Whether two data directories are of one node, because they have the same private key.
+fn is_copy(one: &Path, other: &Path) -> bool {
+    let key = |dir: &Path| fs::read(dir.join(super::serving::FILE)).ok();
+    key(one).is_some_and(|own| key(other) == Some(own))
 }
 
 /// For an agent that has removed its pods.
@@ -115,6 +125,25 @@ mod tests {
         assert_eq!(
             ["second", "third"].map(start),
             [[true, false, false], [true, true, false]]
+        );
+    }
+
+    #[test]
+    fn a_moved_directory_keeps_the_kubelets_directory() {
+        let machine = tempfile::tempdir().unwrap();
+        let path = |name: &str| machine.path().canonicalize().unwrap().join(name);
+        for (name, key) in [("old", "one"), ("other", "two"), ("moved", "one")] {
+            fs::create_dir(path(name)).unwrap();
+            fs::write(path(name).join(super::super::serving::FILE), key).unwrap();
+        }
+
+        let claims =
+            ["old", "other", "moved"].map(|name| claim(&path("kubelet"), &path(name)).is_ok());
+
+        assert_eq!(claims, [true, false, true]);
+        assert_eq!(
+            fs::read_link(path("kubelet").join(CLAIM)).unwrap(),
+            path("moved")
         );
     }
 }

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use super::credentials::Node;
 use super::rotation;
 
+pub const FILE: &str = "serving.pem";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_MIN: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(900);
@@ -54,7 +55,7 @@ impl Flags {
             _ => return Ok(Port::None),
         };
         // The certificate and its key share a file, so that they are replaced together.
-        let own = data_dir.join("serving.pem");
+        let own = data_dir.join(FILE);
         let (cert, key) = given.clone().unwrap_or((own.clone(), own.clone()));
         let files = security::tls::IdentityFiles {
             ca: node.files.ca.clone(),
