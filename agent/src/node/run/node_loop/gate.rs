@@ -42,6 +42,8 @@ struct Occupant {
     claims: Vec<String>,
     /// What it writes to. Empty unless a recovery has removed it.
     storage: Vec<Storage>,
+    /// Reported with its claims, so that pods on other nodes wait too.
+    nfs_claims: Vec<String>,
     standing: Standing,
 }
 
@@ -111,6 +113,7 @@ impl NodeLoop {
                 name: listed?.name.clone(),
                 claims: waiting.map(str::to_owned).collect(),
                 storage: Vec::new(),
+                nfs_claims: Vec::new(),
                 standing: Standing::Assigned,
             });
         };
@@ -142,6 +145,7 @@ impl NodeLoop {
             name: pod.metadata.name.clone(),
             claims: claims.map(str::to_owned).collect(),
             storage: written,
+            nfs_claims: storage::nfs_claims(&pod.spec),
             standing,
         })
     }
@@ -279,7 +283,7 @@ impl NodeLoop {
         let pods = Vec::from_iter(unassigned.map(|it| UnassignedPod {
             namespace: it.namespace,
             name: it.name,
-            claims: it.claims,
+            claims: [it.claims, it.nfs_claims].concat(),
         }));
         if self.knows_assignments() && self.gates.reported.as_ref() != Some(&pods) {
             if let Some(policies) = &self.context.facts.network.policies {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::references::{self, CLAIMS};
-use super::{PodSpec, Volume};
+use super::{Pod, PodSpec, Volume};
 use crate::json::{items, text};
 
 /// The longest grace period of a pod whose object is gone, unless a recovery has removed it and it [`is_stateful`].
@@ -108,6 +108,28 @@ fn of_volume(volume: &Volume, sub_path: &str, pod_name: &str) -> Option<Storage>
     volume.claim_name(pod_name).map(Storage::Claim)
 }
 
+/// The NFS servers to which the pod writes without a claim. After a recovery, each counts as a claim of this name, which no real claim can have.
+pub fn nfs_claims(spec: &PodSpec) -> Vec<String> {
+    let servers = writable(spec, "").into_iter().filter_map(|it| match it {
+        Storage::Nfs { server, .. } => Some(format!("nfs:{server}")),
+        Storage::Claim(_) | Storage::HostPath(_) => None,
+    });
+    Vec::from_iter(BTreeSet::from_iter(servers))
+}
+
+/// [`nfs_claims`] of a pod's JSON, which is parsed only if it has an NFS volume.
+pub fn nfs_claims_of(pod: &Value) -> Vec<String> {
+    if !items(&pod["spec"]["volumes"])
+        .iter()
+        .any(|it| it["nfs"].is_object())
+    {
+        return Vec::new();
+    }
+    Pod::parse(pod)
+        .map(|pod| nfs_claims(&pod.spec))
+        .unwrap_or_default()
+}
+
 /// Whether the pod has a claim or a StatefulSet's identity.
 pub fn is_stateful(pod: &Value) -> bool {
     let mut owners = items(&pod["metadata"]["ownerReferences"]).iter();
@@ -124,7 +146,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::pod::Pod;
 
     /// The storage of a pod with one volume and one mount of it.
     fn mounted(mut volume: Value, mut mount: Value) -> Vec<Storage> {

@@ -244,6 +244,33 @@ mod tests {
     }
 
     #[test]
+    fn a_writer_to_nfs_waits_for_the_removed_writer_on_another_node() {
+        let on_nfs = |name: &str, server: &str, is_read_only: bool| {
+            let pod = serde_json::json!({"spec": {
+                "volumes": [{"name": "data", "nfs": {"server": server, "path": "/db"}}],
+                "containers": [{"volumeMounts": [{"name": "data", "readOnly": is_read_only}]}],
+            }});
+            ExclusivePod::of(&Key::new("pods", "shop", name), &pod)
+        };
+        let record = NodeHandover {
+            pods: vec![on_nfs("old", "nas", false).unwrap()],
+            is_reported: true,
+            ..NodeHandover::default()
+        };
+        let records = Records::index(None, [("n2".into(), record)].into_iter());
+
+        for (server, is_read_only, waits) in [
+            ("nas", false, true),
+            ("nas", true, false),
+            ("other", false, false),
+        ] {
+            let cause =
+                on_nfs("new", server, is_read_only).and_then(|pod| records.cause("n1", &pod, 0));
+            assert_eq!(cause.is_some(), waits, "{server} {is_read_only}");
+        }
+    }
+
+    #[test]
     fn only_a_known_predecessor_holds_a_pod_without_a_limit() {
         const NEVER: Option<i64> = None;
         // The other node, its pod, whether it has reported, when it was heard, and the second at which db-0 on n1 may start.

@@ -13,7 +13,7 @@ use serde_json::Value;
 use types::conditions;
 use types::json::text;
 use types::pod::references::{self, CLAIMS};
-use types::pod::storage::is_stateful;
+use types::pod::storage::{is_stateful, nfs_claims_of};
 
 const DEFAULT_GRACE_S: i64 = 30;
 
@@ -50,16 +50,18 @@ pub struct ExclusivePod {
 }
 
 impl ExclusivePod {
-    /// `None` unless it has a claim or a StatefulSet's identity, and has not ended.
+    /// `None` unless it has a claim, a writable NFS volume or a StatefulSet's identity, and has not ended.
     pub fn of(key: &Key, pod: &Value) -> Option<Self> {
         let references = references::sent_to_agent(pod, &key.name).into_iter();
-        let claims = Vec::from_iter(
+        let mut claims = Vec::from_iter(
             references
                 .filter(|it| it.resource == CLAIMS)
                 .map(|it| it.name.to_string()),
         );
+        claims.extend(nfs_claims_of(pod));
+
         let has_ended = matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed");
-        (!has_ended && is_stateful(pod)).then(|| Self {
+        (!has_ended && (!claims.is_empty() || is_stateful(pod))).then(|| Self {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
             claims,

@@ -1,4 +1,4 @@
-//! Says which of the pods that a recovery removes may run on for long, or beside their successors.
+//! Says which of the pods that a recovery removes make their successors wait.
 
 use eventstore::Key;
 use types::pod::Pod;

@@ -62,8 +62,7 @@ pub fn exceptions(notes: &Notes) -> String {
     let not_rolling = "Warning: these workloads keep newer pods, and will not roll by themselves";
     let slow =
         "These removed pods keep their whole grace period, and their successors wait for them";
-    let on_nfs = "Warning: a successor on another node does not wait for these removed pods; if their data allows only one writer, stop them \
-                  before you start the server";
+    let on_nfs = "New pods that write to the same NFS server wait for these removed pods";
     let local = "Warning: the data of these built-in volumes is lost, unless their nodes return with their disks";
 
     [
