@@ -159,7 +159,6 @@ spec:
 
     let expected = [
         "server-1 is the cluster's only server",
-        "the recovery key is still in",
         "the data of persistent volumes (1)",
         "kubectl drain worker",
         "Would stop and disable reckon-agent.service",
@@ -174,19 +173,21 @@ spec:
     wait::until("the pod to answer", 30, || image::version_at(&address));
 
     let output = uninstall(&site, "--delete-data");
-    assert_says(&output, true, &[]);
+    assert_says(
+        &output,
+        true,
+        &["the recovery key of the cluster's backups"],
+    );
     assert_eq!(
         files(&site, "root"),
-        ["root/usr/local/bin/other"],
+        [
+            "root/usr/local/bin/other",
+            &format!("{SERVER}/pki/recovery.key")
+        ],
         "{}",
         said_by(&output)
     );
-    for directory in [
-        SERVER,
-        AGENT,
-        "root/etc/reckon",
-        "root/usr/local/share/doc/reckon",
-    ] {
+    for directory in [AGENT, "root/etc/reckon", "root/usr/local/share/doc/reckon"] {
         assert!(!site.path(directory).exists(), "{directory}");
     }
     let calls =

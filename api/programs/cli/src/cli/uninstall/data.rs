@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, bail};
+use archive::recovery_key::RecoveryKey;
 
 use super::tree;
 use crate::installation::{Part, Role, process_with_open};
@@ -47,9 +48,17 @@ pub fn delete(part: &Part) -> Result<Vec<String>> {
     }
     // So that a second run still recognizes the directory after an interruption.
     own.sort_by_key(|name| part.role.markers().contains(&name.as_str()));
-    let mut stays = Vec::new();
+
+    // It may be the only key of the backups, which outlive this machine.
+    let key = Some(directory.join("pki").join(RecoveryKey::FILE)).filter(|it| it.is_file());
+    let mut stays = Vec::from_iter(key.iter().map(|it| {
+        format!(
+            "{}, the recovery key of the cluster's backups",
+            it.display()
+        )
+    }));
     for name in &own {
-        let mounts = tree::delete(&directory.join(name))?;
+        let mounts = tree::delete_except(&directory.join(name), key.as_deref())?;
         stays.extend(
             mounts
                 .iter()

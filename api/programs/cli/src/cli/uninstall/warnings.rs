@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use anyhow::Result;
-use archive::recovery_key::RecoveryKey;
 use client::exit_code::REMOVED;
 use client::kubeconfig::{self, ADMIN_FILE};
 use client::rest::{Client, members};
@@ -16,11 +15,7 @@ use crate::installation::{Part, Role};
 /// `has_unit`: whether systemd knows the part's unit.
 pub async fn of(part: &Part, has_unit: bool) -> Vec<String> {
     match part.role {
-        Role::Server => Vec::from_iter(
-            [membership(part, has_unit).await, recovery_key(part)]
-                .into_iter()
-                .flatten(),
-        ),
+        Role::Server => Vec::from_iter(membership(part, has_unit).await),
         Role::Agent => Vec::from_iter([Some(node(part)), volumes(part)].into_iter().flatten()),
     }
 }
@@ -42,16 +37,6 @@ fn volumes(part: &Part) -> Option<String> {
         format!(
             "{} holds the data of persistent volumes ({count}). The cluster's backups do not include it",
             directory.display()
-        )
-    })
-}
-
-fn recovery_key(part: &Part) -> Option<String> {
-    let file = part.data_dir.join("pki").join(RecoveryKey::FILE);
-    file.exists().then(|| {
-        format!(
-            "the recovery key is still in {}. Without a copy, the CA and the Secrets in the backups are lost with the last server",
-            file.display()
         )
     })
 }
