@@ -38,6 +38,12 @@ fn history_on_a_mirror_leads_to_the_synced_commit() {
 
 #[test]
 #[ignore = "system"]
+fn a_mirror_of_0_6_opens_and_goes_on_recording() {
+    run("released_mirror.py", &["6ac9190b"], &[]);
+}
+
+#[test]
+#[ignore = "system"]
 fn a_mirror_of_0_5_opens_and_goes_on_recording() {
     run("released_mirror.py", &["e0069305"], &[]);
 }

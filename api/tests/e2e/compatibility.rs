@@ -54,6 +54,18 @@ fn released_data_directories_and_backups_open() {
 
 #[test]
 #[ignore = "system"]
+fn an_agents_directory_of_0_6_keeps_its_node_and_its_volume() {
+    passes("compatibility/released_agent.py", &[reckon(), "6ac9190b"]);
+}
+
+#[test]
+#[ignore = "system"]
+fn an_archive_of_0_6_is_recovered_and_continued() {
+    passes("compatibility/released_archive.py", &[reckon(), "6ac9190b"]);
+}
+
+#[test]
+#[ignore = "system"]
 fn an_archive_of_0_5_is_recovered_and_continued() {
     passes("compatibility/released_archive.py", &[reckon(), "e0069305"]);
 }

@@ -30,6 +30,12 @@ fn full_requests_are_linearizable_under_every_fault() {
 
 #[test]
 #[ignore = "long"]
+fn full_requests_are_linearizable_during_an_upgrade_of_0_6() {
+    check_upgrade("RECKON_RELEASED_0_6");
+}
+
+#[test]
+#[ignore = "long"]
 fn full_requests_are_linearizable_during_an_upgrade_of_0_5() {
     check_upgrade("RECKON_RELEASED_0_5");
 }

@@ -25,6 +25,7 @@ enum Release {
     V0_3,
     V0_4,
     V0_5,
+    V0_6,
 }
 
 impl Release {
@@ -41,6 +42,7 @@ impl Release {
             Self::V0_3 => "0.3.0",
             Self::V0_4 => "0.4.0",
             Self::V0_5 => "0.5.0",
+            Self::V0_6 => "0.6.0",
         }
     }
 
@@ -52,8 +54,15 @@ impl Release {
             Self::V0_3 => 7,
             Self::V0_4 => 8,
             Self::V0_5 => 9,
+            Self::V0_6 => 10,
         }
     }
+}
+
+#[test]
+#[ignore = "system"]
+fn every_field_of_the_own_api_is_as_in_0_6() {
+    passes("own_api/check.py", &["0.6", reckon()]);
 }
 
 #[test]
@@ -82,21 +91,27 @@ fn every_field_of_the_own_api_is_as_in_0_2() {
 
 #[test]
 #[ignore = "long"]
-fn full_an_upgrade_of_0_5_and_its_rollback_fail_no_connection_and_keep_policies() {
-    if let Some(released) = Release::V0_5.program() {
+fn full_an_upgrade_of_0_6_and_its_rollback_fail_no_connection_and_keep_policies() {
+    if let Some(released) = Release::V0_6.program() {
         passes("running_upgrade.py", &[reckon(), &released]);
     }
 }
 
 #[test]
 #[ignore = "long"]
-fn full_a_kept_bundle_of_0_5_is_kept_and_opened() {
-    if let Some(released) = Release::V0_5.program() {
+fn full_a_kept_bundle_of_0_6_is_kept_and_opened() {
+    if let Some(released) = Release::V0_6.program() {
         passes(
             "compatibility/released_kept_bundle.py",
             &[reckon(), &released],
         );
     }
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_cluster_of_0_6_is_upgraded_one_process_at_a_time() {
+    upgrade(Release::V0_6);
 }
 
 #[test]
@@ -192,7 +207,7 @@ fn upgrade(release: Release) {
     let names = "--output=jsonpath={.items[*].involvedObject.name}";
     let colliding = match release {
         Release::V0_1 => "node-1 node-3",
-        Release::V0_2 | Release::V0_3 | Release::V0_4 | Release::V0_5 => "",
+        _ => "",
     };
     becomes("the nodes with a collision", colliding, || {
         cluster.hosts.kubectl(&[&events[..], &[names]].concat())
@@ -346,8 +361,8 @@ fn commands_work(cluster: &Networked, program: &str) {
 fn versions_become(cluster: &Networked, release: Release, upgraded: [bool; 3]) {
     let expected = upgraded.map(|is_upgraded| match (is_upgraded, release) {
         (true, _) => json!([env!("CARGO_PKG_VERSION"), true]),
-        (false, Release::V0_3 | Release::V0_4 | Release::V0_5) => json!([release.name(), true]),
         (false, Release::V0_1 | Release::V0_2) => json!([null, false]),
+        (false, _) => json!([release.name(), true]),
     });
     for line in ["status", "member list"] {
         becomes(line, &json!(expected).to_string(), || {

@@ -18,12 +18,13 @@ import scenario
 import scenario_0_3
 import scenario_0_4
 import scenario_0_5
+import scenario_0_6
 from session import Session
 
 API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
-COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa", "0.4": "e1447dfc", "0.5": "e0069305"}
-SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4, "0.5": scenario_0_5}
+COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa", "0.4": "e1447dfc", "0.5": "e0069305", "0.6": "6ac9190b"}
+SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4, "0.5": scenario_0_5, "0.6": scenario_0_6}
 # What was added since each release. Any other new field is a difference, such as a null where the release sent nothing.
 NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},

@@ -1,5 +1,7 @@
 """The requests whose answers are compared with those of 0.5: all of `scenario_0_4.py`, and routes and parameters that 0.5 added."""
 
+from collections.abc import Callable
+
 import scenario_0_4
 from scenario import SETTINGS, manifest
 from session import Session
@@ -8,9 +10,9 @@ from session import Session
 VARYING = "certificates.serial certificates.validFrom certificates.expires yes.command no.command"
 
 
-def run(session: Session) -> None:
+def run(session: Session, *more: Callable[[Session], None]) -> None:
     session.varying += VARYING.split()
-    scenario_0_4.run(session, investigation, audit, undo)
+    scenario_0_4.run(session, investigation, audit, undo, *more)
 
 
 def investigation(session: Session) -> None:

@@ -96,3 +96,19 @@ async fn a_call_resumes_only_with_tags_of_the_same_cluster() {
         assert_eq!(String::from_iter(saved.map(|it| it.name)), expected);
     }
 }
+
+#[test]
+fn the_saved_network_of_0_6_opens() {
+    let released = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../api/tests/data/released/agent/6ac9190b.view/network"
+    );
+
+    let mut saved = Version::default();
+    saved.apply(&Journal::new(released.into()).read().unwrap());
+
+    let service = &saved.cluster.services[&ObjectName::new("default", "web")];
+    assert_eq!(service.ports[0].port, 8080);
+    let range = saved.cluster.nodes["agent-1"].pod_cidrs[0];
+    assert_eq!(range.to_string(), "10.44.0.0/24");
+}

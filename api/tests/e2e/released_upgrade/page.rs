@@ -11,7 +11,7 @@ use crate::harness::hosts::{Host, succeed};
 use crate::harness::networked::Networked;
 
 const PAGE: &str = include_str!("../../../../docs/operate/upgrade.md");
-const RELEASED_PACKAGE: &str = "./reckon_0.5.0_amd64.deb";
+const RELEASED_PACKAGE: &str = "./reckon_0.6.0_amd64.deb";
 const NEW_PACKAGE: &str = concat!("./reckon_", env!("CARGO_PKG_VERSION"), "_amd64.deb");
 const UNIT: &str = r#"#!/bin/sh -a
 here=$(dirname "$0")

@@ -16,6 +16,12 @@ const WRITES_TO_COMPACT: usize = 1_200;
 
 #[test]
 #[ignore = "long"]
+fn full_a_cluster_of_0_6_is_upgraded_rolled_back_and_finished() {
+    upgrade_and_roll_back(Release::V0_6);
+}
+
+#[test]
+#[ignore = "long"]
 fn full_a_cluster_of_0_5_is_upgraded_rolled_back_and_finished() {
     upgrade_and_roll_back(Release::V0_5);
 }

@@ -15,6 +15,12 @@ const FLAGS: [&str; 4] = [
 
 #[test]
 #[ignore = "long"]
+fn full_servers_of_0_6_send_and_receive_snapshots() {
+    exchange_snapshots(Release::V0_6);
+}
+
+#[test]
+#[ignore = "long"]
 fn full_servers_of_0_5_send_and_receive_snapshots() {
     exchange_snapshots(Release::V0_5);
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Timestamp;
+use crate::session::objects::{Objects, Source};
 
 impl Bench {
     /// The containers that were created or stopped after the first `skipped` calls.
@@ -118,4 +119,25 @@ async fn a_restart_of_all_containers_kills_none_that_could_not_start_again() {
         bench.changes_after(before),
         ["create db-1", "create watcher-1", "stop db-0 0"]
     );
+}
+
+#[test]
+fn the_saved_pods_of_0_6_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("pods");
+    let released = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../api/tests/data/released/agent/6ac9190b.view/pods"
+    );
+    std::fs::copy(released, &file).unwrap();
+    let objects = Objects::default();
+
+    let saved = SavedPods::open(file, &objects);
+
+    let pods = Vec::from_iter(saved.unconfirmed.values().map(|it| it.pod.path()));
+    assert_eq!(pods, ["default/web"]);
+    let settings = objects
+        .get(Source::ConfigMap, "default", "settings")
+        .unwrap();
+    assert_eq!(settings["mode"], b"blue");
 }
