@@ -47,6 +47,8 @@ pub const VERSION_CREDENTIAL: u32 = 10;
 
 /// From this level on, the log records which member has a recovery key that nobody has collected.
 pub const VERSION_KEY_CUSTODY: u32 = 11;
+/// From this level on, Nodes report the routes that overlap the cluster's address ranges.
+pub const VERSION_RANGE_CONFLICTS: u32 = 11;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

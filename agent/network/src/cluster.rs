@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -181,6 +181,9 @@ pub struct Cluster {
     slice_owners: OrdMap<ObjectName, String>,
     /// It comes from the agent's disk, and not from a server.
     pub is_saved: bool,
+    /// The cluster's IPv4 ranges, if the server has told them.
+    pub pod_range: Option<Ipv4Net>,
+    pub service_range: Option<Ipv4Net>,
 }
 
 impl Cluster {

@@ -3,6 +3,7 @@
 
 pub mod cluster;
 pub mod family;
+pub mod host_routes;
 mod netfilter;
 pub mod nft;
 pub mod pods;

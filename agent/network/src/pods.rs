@@ -5,7 +5,7 @@
 
 mod guard;
 mod masquerade;
-mod netlink;
+pub(crate) mod netlink;
 pub mod plan;
 mod wireguard;
 

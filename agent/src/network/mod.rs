@@ -5,6 +5,7 @@
 mod attach;
 pub mod cni;
 pub mod config;
+mod conflicts;
 pub mod daemon;
 mod dns;
 mod host;
@@ -13,7 +14,8 @@ mod repair;
 mod route_table;
 mod watch;
 
-pub use route_table::{HostRoute, host_routes};
+pub use agent_network::host_routes;
+pub use route_table::{HostRoute, main_table};
 
 use std::collections::BTreeSet;
 use std::io;
@@ -63,6 +65,7 @@ pub(crate) struct NodeNetwork {
     /// `None` with `--no-network-policy`.
     policies: Option<Policies>,
     ports_in_use: Sender<proxy::Ports>,
+    route_conflicts: Sender<Vec<String>>,
     data_dir: PathBuf,
     /// Makes the proxy and the policies check their tables.
     checks: Sender<()>,
@@ -127,6 +130,7 @@ impl NodeNetwork {
             config,
             cluster: Sender::new(None),
             ports_in_use: Sender::default(),
+            route_conflicts: Sender::default(),
             data_dir: data_dir.to_owned(),
             checks: Sender::default(),
             reattach: Default::default(),
@@ -199,6 +203,7 @@ impl NodeNetwork {
         )
         .with_policies(self.policies.clone());
         network.ports_in_use = self.ports_in_use.clone();
+        network.route_conflicts = self.route_conflicts.clone();
         network
     }
 
@@ -226,6 +231,10 @@ impl NodeNetwork {
         tasks.spawn(tasks::endless("pod-network", async move {
             network.keep_attached().await
         }));
+        tasks.spawn(tasks::endless(
+            "route-conflicts",
+            self.clone().watch_route_conflicts(),
+        ));
         tasks.spawn(tasks::finite(
             "cni-plugins",
             self.clone().keep_plugins_linked(),

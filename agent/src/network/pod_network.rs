@@ -49,6 +49,8 @@ pub struct PodNetwork {
     pub(crate) policies: Option<Policies>,
     /// See `ProxyConfig::ports_in_use`.
     pub(crate) ports_in_use: watch::Sender<Ports>,
+    /// The host's routes that overlap the cluster's address ranges, as sentences.
+    pub(crate) route_conflicts: watch::Sender<Vec<String>>,
 }
 
 /// A ready network of a cluster without Services, on a host without name servers.
@@ -82,6 +84,7 @@ impl PodNetwork {
             attachment,
             policies: None,
             ports_in_use: watch::Sender::default(),
+            route_conflicts: watch::Sender::default(),
         }
     }
 

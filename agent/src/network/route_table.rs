@@ -13,7 +13,7 @@ pub struct HostRoute {
     pub metric: u32,
 }
 
-pub fn host_routes() -> io::Result<Vec<HostRoute>> {
+pub fn main_table() -> io::Result<Vec<HostRoute>> {
     Ok(parse(&std::fs::read_to_string("/proc/net/route")?))
 }
 

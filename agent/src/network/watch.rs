@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::journal::Journal;
-use crate::proto::{Object, WatchClusterRequest};
+use crate::proto::{AddressRanges, Object, WatchClusterRequest};
 use crate::session::dial::{DialError, Dialer};
 use crate::session::{ObjectKey, Seen};
 
@@ -65,6 +65,18 @@ impl Version {
             name: key.name.clone(),
             ..Object::default()
         }))
+    }
+
+    fn set_ranges(&mut self, ranges: &AddressRanges) {
+        let ipv4 = |list: &str| list.split(',').find_map(|range| range.parse().ok());
+        let pods = ipv4(&ranges.pods);
+        let services = ipv4(&ranges.services);
+
+        if pods != self.cluster.pod_range || services != self.cluster.service_range {
+            self.cluster.pod_range = pods;
+            self.cluster.service_range = services;
+            self.is_cluster_published = false;
+        }
     }
 
     fn apply(&mut self, objects: &[Object]) {
@@ -225,6 +237,7 @@ impl Watcher {
                 self.journal.append(&removals);
                 version.apply(&removals);
             }
+            version.set_ranges(&update.address_ranges.unwrap_or_default());
             if !update.synced || update.partial {
                 continue;
             }

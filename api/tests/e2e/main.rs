@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
 
+mod address_ranges;
 mod adoption;
 mod agent_alone;
 mod agent_memory;

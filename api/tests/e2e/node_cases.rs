@@ -28,6 +28,8 @@ cases! {
     #[ignore = "long"] full_removed_pod_with_a_claim_keeps_its_grace_period,
     #[ignore = "long"] full_dry_run_names_workloads_whose_service_goes_back,
     #[ignore = "long"] full_old_rules_of_a_saved_ruleset_are_replaced,
+    #[ignore = "long"] full_moved_directory_starts_no_second_database,
+    #[ignore = "long"] full_doctor_finds_a_node_that_routes_the_ranges_elsewhere,
     #[ignore = "long"] full_returning_node_gets_a_free_pod_range,
     #[ignore = "long"] full_slow_handshakes_survive_endpoint_changes,
 }

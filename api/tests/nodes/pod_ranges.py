@@ -1,10 +1,11 @@
 """Each node has a pod range of its own."""
 
 import ipaddress
+import json
 
 from outages import programs
 from outages.application import service
-from outages.machines import Node, until
+from outages.machines import OUTSIDE, Node, until
 
 from .case import case, expect
 from .clients import Clients
@@ -41,3 +42,26 @@ def returning_node_gets_a_free_pod_range(cluster: SmallCluster) -> None:
     address = ipaddress.IPv4Address(cluster.wait_for_pod("web")["status"]["podIP"])
     expect(address in new_range, f"the pod's address {address} is not in its node's range {new_range}")
     expect(pod_range(cluster, other) == other_range and pod_range(cluster, newcomer) == taken_range, "a stored Node was renumbered")
+
+
+@case
+def doctor_finds_a_node_that_routes_the_ranges_elsewhere(cluster: SmallCluster) -> None:
+    """One node has a VPN within both ranges. The other has only routes that are no conflict."""
+    healthy, conflicting = cluster.nodes
+    healthy.shell(f"ip route add 10.0.0.0/8 via {OUTSIDE}; ip route add {pod_range(cluster, conflicting)} via {conflicting.ip}")
+    conflicting.shell(f"ip route add 10.46.0.0/24 via {OUTSIDE}; ip route add 10.96.0.0/12 via {OUTSIDE} table 52")
+    for node in cluster.nodes:
+        node.restart_agent()
+
+    def findings() -> list[str]:
+        report = json.loads(cluster.run_once("(reckon doctor -o json || true)"))
+        return [row["message"] for row in report["cluster"] if row["check"] == "routes"]
+
+    until("a finding", findings, 60)
+    pods = "10.46.0.0/24 on eth0 overlaps the pod range 10.44.0.0/14"
+    services = "10.96.0.0/12 on eth0 overlaps the Service range 10.96.0.0/16"
+    expect(findings() == [f"{conflicting.name}: its route to {pods}, {services}"], f"{findings()}")
+
+    conflicting.shell("ip route delete 10.46.0.0/24; ip route flush table 52")
+    conflicting.restart_agent()
+    until("the finding's end", lambda: not findings(), 60)

@@ -5,7 +5,7 @@ use std::io;
 use std::net::IpAddr;
 
 use futures::{Stream, TryStreamExt};
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
@@ -14,13 +14,15 @@ use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage,
 };
 use rtnetlink::packet_route::route::{
-    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol,
+    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol, RouteType,
 };
 use rtnetlink::{
     Handle, LinkBridge, LinkUnspec, LinkVxlan, LinkWireguard, NeighbourMessageBuilder,
     RouteMessageBuilder,
 };
 use tokio_util::task::AbortOnDropHandle;
+
+use crate::host_routes::{OWN_INTERFACES, Route};
 
 /// Linux's traditional VXLAN port, which flannel and k3s use too. WireGuard takes the same, so firewalls need one rule.
 pub(super) const TUNNEL_PORT: u16 = 8472;
@@ -29,13 +31,13 @@ const VXLAN_ID: u32 = 114;
 const ROUTE_PROTOCOL: u8 = 114;
 const DUMP_ATTEMPTS: usize = 10;
 
-pub(super) enum NextHop {
+pub(crate) enum NextHop {
     Gateway(IpAddr),
     Device(u32),
     OnLink { device: u32, peer: IpAddr },
 }
 
-pub(super) struct Netlink {
+pub(crate) struct Netlink {
     handle: Handle,
     _connection: AbortOnDropHandle<()>,
 }
@@ -331,20 +333,60 @@ impl Netlink {
             {
                 continue;
             }
-            let network = route.attributes.iter().find_map(|found| match found {
-                RouteAttribute::Destination(RouteAddress::Inet(network)) => {
-                    Some(IpAddr::V4(*network))
-                }
-                RouteAttribute::Destination(RouteAddress::Inet6(network)) => {
-                    Some(IpAddr::V6(*network))
-                }
-                _ => None,
-            });
-            let prefix = route.header.destination_prefix_length;
-            let destination = network.and_then(|network| IpNet::new(network, prefix).ok());
-            ours.extend(destination.map(|destination| (destination, route)));
+            ours.extend(route_destination(&route).map(|destination| (destination, route)));
         }
         Ok(ours)
+    }
+
+    /// Those of IPv4, from all tables.
+    pub async fn unicast_routes(&self) -> io::Result<Vec<Route>> {
+        let links = complete_dump(|| self.handle.link().dump().execute()).await?;
+        let names = BTreeMap::from_iter(links.iter().filter_map(|link| {
+            link.attributes
+                .iter()
+                .find_map(|attribute| match attribute {
+                    LinkAttribute::IfName(name) => Some((link.header.index, name)),
+                    _ => None,
+                })
+        }));
+
+        let dump = || {
+            self.handle
+                .route()
+                .dump()
+                .match_family(AddressFamily::Inet)
+                .execute()
+        };
+        let mut routes = Vec::new();
+        for message in complete_dump(dump).await? {
+            if message.header.kind != RouteType::Unicast {
+                continue;
+            }
+
+            let mut route = Route {
+                destination: match route_destination(&message) {
+                    Some(IpNet::V4(destination)) => destination,
+                    _ => Ipv4Net::default(),
+                },
+                interface: "several interfaces".to_owned(),
+                has_gateway: false,
+                is_own: message.header.protocol == RouteProtocol::from(ROUTE_PROTOCOL),
+            };
+            for attribute in &message.attributes {
+                match attribute {
+                    RouteAttribute::Oif(index) if let Some(name) = names.get(index) => {
+                        route.is_own |= name.starts_with(OWN_INTERFACES);
+                        route.interface = name.to_string();
+                    }
+                    RouteAttribute::Gateway(_) | RouteAttribute::MultiPath(_) => {
+                        route.has_gateway = true
+                    }
+                    _ => {}
+                }
+            }
+            routes.push(route);
+        }
+        Ok(routes)
     }
 
     pub async fn replace_route(&self, to: IpNet, hop: NextHop, metric: u32) -> io::Result<()> {
@@ -385,6 +427,16 @@ where
         }
     }
     Err(to_io(rtnetlink::Error::IncompleteDump))
+}
+
+/// `None` for a default route.
+fn route_destination(route: &RouteMessage) -> Option<IpNet> {
+    let network = route.attributes.iter().find_map(|found| match found {
+        RouteAttribute::Destination(RouteAddress::Inet(network)) => Some(IpAddr::V4(*network)),
+        RouteAttribute::Destination(RouteAddress::Inet6(network)) => Some(IpAddr::V6(*network)),
+        _ => None,
+    })?;
+    IpNet::new(network, route.header.destination_prefix_length).ok()
 }
 
 fn destination(entry: &NeighbourMessage) -> Option<IpAddr> {

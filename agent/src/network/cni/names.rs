@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use sha2::{Digest, Sha256};
 
-use crate::network::host_routes;
+use crate::network::main_table;
 
 /// The /24s of 10.128.0.0/9.
 const SELF_ASSIGNED_SUBNETS: u32 = 1 << 15;
@@ -70,7 +70,7 @@ impl Names {
 
     /// A pod CIDR for a node whose servers are too old to allocate one: derived from the names, and clear of the host's routes.
     pub fn self_assigned_subnet(&self) -> io::Result<Ipv4Net> {
-        let routes = Vec::from_iter(host_routes()?.iter().map(|route| route.destination));
+        let routes = Vec::from_iter(main_table()?.iter().map(|route| route.destination));
         self.subnet_outside(&routes)
             .ok_or_else(|| io::Error::other("no free subnet in 10.128.0.0/9"))
     }

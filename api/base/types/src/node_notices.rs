@@ -4,5 +4,7 @@
 pub const PORTS_IN_USE: &str = "LoadBalancerPortsInUse";
 /// The pods in whose set-up the agent has repeatedly died, as `NAMESPACE/NAME`.
 pub const PODS_SET_ASIDE: &str = "PodsSetAside";
-pub const ALL: [&str; 2] = [PORTS_IN_USE, PODS_SET_ASIDE];
+/// The host's routes that overlap the pod range or the Service range.
+pub const RANGE_CONFLICT: &str = "AddressRangeConflict";
+pub const ALL: [&str; 3] = [PORTS_IN_USE, PODS_SET_ASIDE, RANGE_CONFLICT];
 pub const SEPARATOR: &str = ", ";

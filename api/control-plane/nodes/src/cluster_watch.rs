@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_protocol::has_nodes_of;
-use agent_protocol::proto::{self, ClusterUpdate, WatchClusterRequest};
-use eventstore::{Folded, Key, Object, View};
+use agent_protocol::proto::{self, AddressRanges, ClusterUpdate, WatchClusterRequest};
+use eventstore::{Folded, Key, Object, VERSION_RANGE_CONFLICTS, View};
 use eventstore_disk::Events;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -31,6 +31,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn open(
     replica: &Replica,
+    ranges: &AddressRanges,
     identity: &AgentIdentity,
     request: &WatchClusterRequest,
 ) -> Result<BoxStream<'static, Result<ClusterUpdate, Status>>, Status> {
@@ -53,6 +54,7 @@ pub(super) async fn open(
     let events = events.map_err(|error| Status::unavailable(error.to_string()))?;
     let mut feed = Feed {
         replica: replica.clone(),
+        ranges: ranges.clone(),
         pending: snapshot(&view),
         revision: view.revision,
         synced: false,
@@ -78,6 +80,7 @@ type Change = (Key, Option<Arc<Object>>);
 
 struct Feed {
     replica: Replica,
+    ranges: AddressRanges,
     pending: VecDeque<Change>,
     /// The revision that the agent is at once it has all of `pending`.
     revision: u64,
@@ -110,7 +113,9 @@ impl Feed {
             true => Vec::from_iter(std::mem::take(&mut self.held)),
             false => Vec::new(),
         };
+        let tells_ranges = self.replica.view().level >= VERSION_RANGE_CONFLICTS;
         Ok(ClusterUpdate {
+            address_ranges: tells_ranges.then(|| self.ranges.clone()),
             is_resumed: self.is_resumed,
             outdated,
             objects,

@@ -30,6 +30,7 @@ mod usage;
 mod volumes;
 mod write_slots;
 
+pub use agent_protocol::proto::AddressRanges;
 pub use identity::AgentIdentity;
 pub use kubelets::Kubelets;
 pub use outbound::outbound;
@@ -74,6 +75,7 @@ struct Inner {
     /// The simulation has none.
     kubelets: OnceLock<Arc<Kubelets>>,
     grace: Duration,
+    ranges: AddressRanges,
     usage_period_ms: AtomicU32,
     sessions: Mutex<BTreeMap<String, Session>>,
     router: mpsc::Sender<route::Follow>,
@@ -100,7 +102,7 @@ struct Session {
 
 impl Hub {
     /// `grace`: how long a session may go unreported before it is lost.
-    pub fn start(registry: Registry, grace: Duration) -> Self {
+    pub fn start(registry: Registry, grace: Duration, ranges: AddressRanges) -> Self {
         let replica = registry.replica().clone();
         let secrets = (registry.secrets().clone(), registry.access_log().clone());
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
@@ -110,6 +112,7 @@ impl Hub {
             reviewer: OnceLock::new(),
             kubelets: OnceLock::new(),
             grace,
+            ranges,
             usage_period_ms: AtomicU32::new(usage::DEFAULT_PERIOD_MS),
             sessions: Mutex::default(),
             router,

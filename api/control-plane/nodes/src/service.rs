@@ -69,8 +69,13 @@ impl Agents for Hub {
         request: Request<WatchClusterRequest>,
     ) -> Result<Response<Self::WatchClusterStream>, Status> {
         let identity = identity(&request)?;
-        let updates =
-            super::cluster_watch::open(self.replica(), &identity, request.get_ref()).await?;
+        let updates = super::cluster_watch::open(
+            self.replica(),
+            &self.0.ranges,
+            &identity,
+            request.get_ref(),
+        )
+        .await?;
         Ok(Response::new(updates))
     }
 

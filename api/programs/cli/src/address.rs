@@ -6,7 +6,7 @@ pub use client::address::{DEFAULT_PORT, host_of, server_url, wildcard_for};
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
-use agent::network::{HostRoute, host_routes};
+use agent::network::{HostRoute, main_table};
 use anyhow::{Context, Result, bail};
 use rustls_pki_types::DnsName;
 
@@ -29,7 +29,7 @@ pub fn local() -> Result<Vec<(String, Ipv4Addr)>> {
 
 /// The IPv4 address of the interface with the default route; without such a route, the only address that is not loopback.
 pub fn primary() -> Result<IpAddr> {
-    let routes = host_routes().unwrap_or_default();
+    let routes = main_table().unwrap_or_default();
     choose_primary(&routes, local()?).map(IpAddr::from)
 }
 

@@ -99,7 +99,7 @@ fn pods_on_each_agent_of_up_reach_the_api() {
 
 #[test]
 #[ignore = "system"]
-fn a_second_cluster_of_up_gets_another_pod_range() {
+fn a_second_cluster_of_up_gets_other_address_ranges() {
     let site = Site::new();
     let first = site.start("first", "up --servers 1 --data-dir first");
     first.wait_for_line(&["ready:"]);
@@ -108,9 +108,11 @@ fn a_second_cluster_of_up_gets_another_pod_range() {
         routes.contains("10.44.0.0/24").then_some(()).ok_or(routes)
     });
     let second = site.start("second", "up --servers 1 --data-dir second --api-port 7443");
-    second.wait_for_line(&["Service addresses conflict"]);
     second.wait_for_line(&["ready:"]);
     let nodes = "get nodes -o jsonpath={..podCIDR} --kubeconfig second/admin.kubeconfig";
     site.wait_for_kubectl(nodes, "10.48.0.0/24");
     assert!(site.read("second/cluster.json").contains("10.48.0.0/14"));
+    let service =
+        "get service kubernetes -o jsonpath={.spec.clusterIP} --kubeconfig second/admin.kubeconfig";
+    site.wait_for_kubectl(service, "10.97.0.1");
 }

@@ -162,7 +162,15 @@ impl Core {
         );
         check_mode(config, &registry, &replica)?;
 
-        let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
+        let ranges = nodes::AddressRanges {
+            pods: config.cluster_cidr.clone(),
+            services: config.service_cidr.clone(),
+        };
+        let hub = Hub::start(
+            registry.clone(),
+            Duration::from_secs(config.node_grace_s),
+            ranges,
+        );
         let archiving = archive::initial_status(config.archive.as_deref());
         history::retention::configure(&replica, config.retention, archiving.clone());
         Peers::listen(&replica, &hub, archiving.clone());

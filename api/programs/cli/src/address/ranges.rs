@@ -2,12 +2,18 @@
 //!
 //! Each is one CIDR, or an IPv4 and an IPv6 one separated by a comma. The servers' configuration holds that text.
 
-use std::net::IpAddr;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
-use anyhow::{Result, bail};
-use ipnet::IpNet;
+use agent::network::host_routes::{Route, Routes};
+use anyhow::{Context, Result, bail};
+use ipnet::{IpNet, Ipv4Net};
 use server::Config;
+
+/// `Config::CLUSTER_CIDR` and `Config::SERVICE_CIDR`.
+pub const DEFAULT_PODS: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 44, 0, 0), 14);
+pub const DEFAULT_SERVICES: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 96, 0, 0), 16);
 
 /// "This network", loopback, link-local, and multicast with the reserved addresses above it; then IPv6's.
 const UNUSABLE_RANGES: [&str; 7] = [
@@ -76,7 +82,7 @@ pub fn list(ranges: &str) -> Vec<IpNet> {
     ranges.split(',').flat_map(str::parse).collect()
 }
 
-fn overlap(a: IpNet, b: IpNet) -> bool {
+pub fn overlap(a: IpNet, b: IpNet) -> bool {
     a.contains(&b) || b.contains(&a)
 }
 
@@ -106,6 +112,56 @@ pub fn check(cluster_cidr: Option<&str>, service_cidr: Option<&str>) -> Result<(
     Ok(())
 }
 
+/// A default range that the host routes elsewhere.
+pub struct RoutedDefault {
+    flag: &'static str,
+    range: Ipv4Net,
+    route: Route,
+}
+
+impl RoutedDefault {
+    pub fn remedy(&self) -> String {
+        format!("set {} to a range that your networks do not use", self.flag)
+    }
+}
+
+impl fmt::Display for RoutedDefault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { flag, range, route } = self;
+        write!(
+            f,
+            "the default of {flag}, {range}, overlaps this machine's route to {route}"
+        )
+    }
+}
+
+/// The arguments are the two flags. A range that a flag gives is not checked.
+pub async fn routed_default(
+    cluster_cidr: Option<&str>,
+    service_cidr: Option<&str>,
+) -> Result<Option<RoutedDefault>> {
+    let routes = Routes::read()
+        .await
+        .context("failed to read this machine's routes")?;
+    let found = |flag, range, route: &Route| RoutedDefault {
+        flag,
+        range,
+        route: route.clone(),
+    };
+
+    if cluster_cidr.is_none()
+        && let Some(route) = routes.conflicts(DEFAULT_PODS).next()
+    {
+        return Ok(Some(found("--cluster-cidr", DEFAULT_PODS, route)));
+    }
+    if service_cidr.is_none()
+        && let Some(route) = routes.service_conflicts(DEFAULT_SERVICES).next()
+    {
+        return Ok(Some(found("--service-cidr", DEFAULT_SERVICES, route)));
+    }
+    Ok(None)
+}
+
 /// The address of the Service `default/kubernetes`, unless it is the default one, which every server's certificate names.
 pub fn api_address(service_cidr: &str) -> Option<String> {
     let first = |ranges: &str| {
@@ -121,6 +177,12 @@ pub fn api_address(service_cidr: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_defaults_are_the_servers() {
+        assert_eq!(DEFAULT_PODS.to_string(), Config::CLUSTER_CIDR);
+        assert_eq!(DEFAULT_SERVICES.to_string(), Config::SERVICE_CIDR);
+    }
 
     #[test]
     fn each_flag_is_validated() {

@@ -223,6 +223,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
         .context("failed to start the async runtime")?;
     let ended = runtime.block_on(tasks::supervise(async {
         let mut stop = Box::pin(client::signal::shutdown_signal()?);
+        identity::check_default_ranges(&args).await?;
         let (init, renewal) = (args.init, renewal::Renewal::of(&args));
         let config = tokio::select! {
             config = setup::config(args) => config?,

@@ -5,9 +5,9 @@
 //! started them exits.
 
 mod directory;
+mod free_ranges;
 mod member;
 mod orphans;
-mod pod_range;
 pub mod ports;
 mod preflight;
 mod progress;

@@ -4,13 +4,13 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::process::Command;
 
+use agent::network::host_routes::Routes;
 use anyhow::{Context, Result, bail};
 
 use super::directory::{ClusterLayout, Directory};
 use super::specs::port;
-use super::{Request, orphans, pod_range, ports, restored};
+use super::{Request, free_ranges, orphans, ports, restored};
 use crate::address::{DEFAULT_PORT, ranges};
-use client::output::eprint_line;
 
 /// The default of a directory that has none recorded.
 const SERVERS: u32 = 3;
@@ -35,8 +35,6 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     restored::check(root, &recorded)?;
     if request.cluster_cidr.is_some() {
         recorded.cluster_cidr.clone_from(&request.cluster_cidr);
-    } else if is_new {
-        recorded.cluster_cidr = free_pod_range(request);
     }
     if let Some(asked) = &request.service_cidr {
         let held = recorded.service_cidr.as_deref();
@@ -47,6 +45,9 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
             );
         }
         recorded.service_cidr.clone_from(&request.service_cidr);
+    }
+    if is_new {
+        choose_free_ranges(&mut recorded).await?;
     }
     ranges::check(
         recorded.cluster_cidr.as_deref(),
@@ -61,17 +62,26 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     Ok(recorded)
 }
 
-/// None: the default is free.
-fn free_pod_range(request: &Request) -> Option<String> {
-    let choice = pod_range::choose(&agent::network::host_routes().unwrap_or_default());
-    if choice.is_beside_another_cluster && request.agents > 0 {
-        eprint_line(&format!(
-            "warning: another cluster runs pods on this machine. This cluster's pods get addresses from {}, but the two clusters' \
-             Service addresses conflict",
-            choice.range
-        ));
+/// Sets each range that no flag gives, unless its default is free.
+async fn choose_free_ranges(layout: &mut ClusterLayout) -> Result<()> {
+    let routes = Routes::read()
+        .await
+        .context("failed to read this machine's routes")?;
+
+    // The Services of a recovered cluster have their addresses.
+    let is_recovered = layout.first_members.is_some();
+    if layout.service_cidr.is_none() && !is_recovered {
+        let range = free_ranges::for_services(&routes);
+        layout.service_cidr = (range != ranges::DEFAULT_SERVICES).then(|| range.to_string());
     }
-    Some(choice.range.to_string()).filter(|range| range != server::Config::CLUSTER_CIDR)
+
+    if layout.cluster_cidr.is_none() {
+        let services = layout.service_cidr.as_deref();
+        let range =
+            free_ranges::for_pods(&routes, services.unwrap_or(server::Config::SERVICE_CIDR));
+        layout.cluster_cidr = (range != ranges::DEFAULT_PODS).then(|| range.to_string());
+    }
+    Ok(())
 }
 
 /// Checks the flags against the recorded layout, by which the existing servers address each other, and returns the layout to use.

@@ -15,6 +15,7 @@ pub enum Check {
     Kernel,
     Ports,
     Firewall,
+    Routes,
     Servers,
     Majority,
     Health,

@@ -40,6 +40,26 @@ pub async fn check_virtual_ip_is_free(args: &Args) -> Result<()> {
     Ok(())
 }
 
+/// Whether this start creates a cluster, other than from a backup or an import.
+fn creates_empty_cluster(args: &Args) -> bool {
+    let has = |file| args.data_dir.join(file).exists();
+    args.join.is_empty() && !has(RAFT_IDENTITY) && !has(RESTORE_MARKER)
+}
+
+/// The Service range cannot be changed later, so this is checked before anything is written.
+pub async fn check_default_ranges(args: &Args) -> Result<()> {
+    if !creates_empty_cluster(args) {
+        return Ok(());
+    }
+
+    let pods = args.tunables.cluster_cidr.as_deref();
+    let services = args.tunables.service_cidr.as_deref();
+    match address::ranges::routed_default(pods, services).await? {
+        Some(conflict) => bail!("{conflict}: {}", conflict.remedy()),
+        None => Ok(()),
+    }
+}
+
 /// For `--init`. Creates the authority unless `pki/` has one.
 pub fn bootstrap(args: &Args) -> Result<Membership> {
     let (directory, shown) = (&args.data_dir, args.data_dir.display());

@@ -57,7 +57,7 @@ pub struct TunableArgs {
     #[arg(long, value_name = "CIDR[,CIDR]", value_parser = ranges::cluster_cidr)]
     pub cluster_cidr: Option<String>,
     /// The range for Service addresses, or an IPv4 and an IPv6 range. The first cannot be changed later [default: 10.96.0.0/16; a joining
-    /// server uses the cluster's range]
+    /// server uses the cluster's range, and 'reckon up' skips ranges that this machine has routes for]
     #[arg(long, alias = "service-cluster-ip-range", value_name = "CIDR[,CIDR]", value_parser = ranges::service_cidr)]
     pub service_cidr: Option<String>,
     /// Do not assign node addresses to LoadBalancer Services; leave them to another controller

@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use serde_json::Value;
+use types::conditions;
 use types::json::text;
+use types::node_notices::RANGE_CONFLICT;
 
 use crate::cli::doctor::report::{Check, Row};
 
@@ -81,5 +83,17 @@ pub fn check(nodes: &Result<Vec<Value>>) -> Vec<Row> {
             nodes.len()
         )));
     }
+
+    rows.extend(nodes.iter().filter_map(range_conflict).take(MAX_NAMES));
     rows
+}
+
+fn range_conflict(node: &Value) -> Option<Row> {
+    let condition = conditions::find(&node["status"], RANGE_CONFLICT)?;
+    let name = text(&node["metadata"]["name"]);
+
+    Some(Check::Routes.finding(
+        format!("{name}: its route to {}", text(&condition["message"])),
+        "renumber that network or remove the route, or else create the cluster with another --cluster-cidr or --service-cidr",
+    ))
 }

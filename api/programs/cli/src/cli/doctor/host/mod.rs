@@ -5,6 +5,7 @@ mod clock;
 mod disk;
 mod firewall;
 mod ports;
+mod routes;
 mod software;
 
 use std::net::{IpAddr, SocketAddr};
@@ -44,6 +45,9 @@ impl Host<'_> {
             rows.push(disk::space(part));
             if part.is_installed {
                 rows.extend(certificates::check(self.installation, part));
+            }
+            if part.role == Role::Server && !part.is_installed && servers.is_empty() {
+                rows.push(routes::check(part).await);
             }
             match part.role {
                 Role::Server if self.skip.contains(&Check::DiskLatency) => {
