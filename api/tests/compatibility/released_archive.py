@@ -23,7 +23,7 @@ import launcher
 PROGRAM = os.path.abspath(sys.argv[1])
 FIXTURE = Path(__file__).resolve().parents[1] / f"data/released/archive/{sys.argv[2]}.tar.xz"
 EXPECTED = Path("expected.json")
-KEY = "--recovery-key-file=cluster/pki/recovery.key"
+KEY = "--recovery-key-file=recovery.key"
 LISTS = ["api/v1/namespaces/default/configmaps", "api/v1/namespaces/default/secrets", "apis/apps/v1/deployments"]
 # After a crash of all servers, the archive's next owner waits for 30 s.
 PROOF_LIMIT_S = 150
@@ -90,6 +90,7 @@ def recover(archive: str, folder: str, past: dict[str, Any]) -> None:
 def check(archive: str) -> None:
     with tarfile.open(FIXTURE) as fixture:
         fixture.extractall()
+    Path("cluster/pki/recovery.key").rename("recovery.key")
     past = json.loads(EXPECTED.read_text())
     recover(archive, "as-released", past)
     with cluster("cluster", f"--archive={archive}"):

@@ -51,11 +51,17 @@ fn text(path: &Path) -> String {
 }
 
 fn take_recovery_key(cluster: &Cluster, to: &str) {
-    let warns = || said_by(&cluster.reckon(&["status"])).contains("the recovery key is still in");
-    assert!(warns());
+    let asks_for_it = |expected: bool| {
+        wait::until("the status to follow the key's file", 30, || {
+            let said = said_by(&cluster.reckon(&["status"]));
+            let is_asking = said.contains("the recovery key is still in");
+            (is_asking == expected).then_some(()).ok_or(said)
+        });
+    };
+    asks_for_it(true);
     fs::copy(cluster.path("pki/recovery.key"), to).unwrap();
     fs::remove_file(cluster.path("pki/recovery.key")).unwrap();
-    assert!(!warns());
+    asks_for_it(false);
     let logs = cluster.said() + &fs::read_to_string(cluster.path("server-1.log")).unwrap();
     assert!(!logs.contains("AGE-SECRET-KEY"));
 }

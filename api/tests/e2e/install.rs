@@ -2,5 +2,6 @@
 
 mod agents;
 mod certificates;
+mod keys;
 mod packages;
 mod servers;

@@ -116,7 +116,7 @@ def recovery(scene: Scene) -> None:
     commit = play_commit(scene)
     cluster.stop_after_backup()
 
-    command = f"reckon recover --backup file://{cluster.folder}/backups --recovery-key-file {cluster.data}/pki/recovery.key --at {moment}"
+    command = f"reckon recover --backup file://{cluster.folder}/backups --recovery-key-file {cluster.folder}/recovery.key --at {moment}"
     cluster.data = cluster.folder / "recovered"
     for flags in ("--dry-run", f"--data-dir {cluster.data}"):
         output = scene.type(f"{command} {flags}")

@@ -94,6 +94,8 @@ class Cluster:
         flags = ["--servers=1", "--agents=0", "--simulated-nodes=2", f"--archive=file://{self.folder}/backups"]
         admin = self.processes.enter_context(launcher.up("reckon", self.data, *flags))
         self.kubeconfig(ADMIN).write_text(admin.read_text())
+        if (key := self.data / "pki/recovery.key").exists():
+            key.rename(self.folder / "recovery.key")
         self.connect()
 
     def stop_after_backup(self) -> None:

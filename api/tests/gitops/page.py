@@ -97,7 +97,7 @@ def recover(reader: Reader) -> None:
     reader.make_mistake("bad_commit")
     cluster.stop_after_backup()
 
-    reader.places |= {"/srv/backups": f"{cluster.folder}/backups", " recovery.key": f" {cluster.data}/pki/recovery.key"}
+    reader.places |= {"/srv/backups": f"{cluster.folder}/backups", " recovery.key": f" {cluster.folder}/recovery.key"}
     cluster.data = cluster.folder / "recovered"
     reader.places["/var/lib/reckon"] = str(cluster.data)
     reader.is_cluster_running = False

@@ -33,6 +33,7 @@ class Cluster:
         first.flags = [*flags, "--init"]
         first.start()
         until("the first server's files", lambda: shell(f"cd {first.data}; cp -v server-token admin.kubeconfig pki/recovery.key {folder}"))
+        (first.data / "pki/recovery.key").unlink()
         self.tls = launcher.client_tls(folder / "admin.kubeconfig")
         self.wait_until_voter(first)
         self.members.append(first)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 /// Names are without `reckon-`. A row names only rows above it, so the table has no cycle. Tests may use more.
 const LAYERS: &[(&str, &str)] = &[
     ("atomic-file", ""),
+    ("private-files", ""),
     ("seams", ""),
     ("raft-storage", "atomic-file seams"),
     ("raft-grpc", "seams"),
@@ -55,7 +56,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("archive-planner", "eventstore"),
     (
         "archive",
-        "apiserver archive-planner eventstore eventstore-disk outbound protocol raft-storage replica seams tasks text-file types",
+        "apiserver archive-planner eventstore eventstore-disk outbound private-files protocol raft-storage replica seams tasks text-file types",
     ),
     (
         "audit",
@@ -75,7 +76,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "recovery",
-        "admission apiserver archive audit eventstore eventstore-disk outbound raft raft-storage reconcilers recovery-rules replica seams types",
+        "admission apiserver archive audit eventstore eventstore-disk outbound private-files raft raft-storage reconcilers recovery-rules replica seams types",
     ),
     (
         "history",
@@ -83,7 +84,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound protocol raft-grpc reconcilers replica seams tasks text-file types",
+        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound private-files protocol raft-grpc reconcilers replica seams tasks text-file types",
     ),
     (
         "nodes",
@@ -121,7 +122,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver archive atomic-file audit checkpoint client eventstore eventstore-disk nodes outbound protocol recovery replay replica restore seams security server simulations tasks text-file types web",
+        "adoption agent apiserver archive atomic-file audit checkpoint client eventstore eventstore-disk nodes outbound private-files protocol recovery replay replica restore seams security server simulations tasks text-file types web",
     ),
 ];
 

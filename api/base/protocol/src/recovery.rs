@@ -20,6 +20,9 @@ pub struct RecoveryStatus {
     /// The last time that a server read the archive back. Absent before 0.4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proof: Option<RecoveryProof>,
+    /// Why the recovery key does not count as collected, with the remedy. While this is present, the cluster is not recoverable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uncollected_key: Option<String>,
     /// The warnings of all servers that answer this one.
     pub warnings: Vec<RecoveryWarning>,
 }

@@ -130,6 +130,7 @@ pub const ROUTES: &[Route] = &[
     route("GET", "backup/recovery", "Download the encrypted recovery bundles", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
     route("POST", "recovery-key", "Set the recovery key", &[Json(of::<NewRecoveryKey>)]).body(of::<RecoveryKeyRequest>).query(&[
         optional("force", Flag, "Replaces the key even if backups then lose a key that no reachable server has."),
+        optional("verified", Flag, "The caller has opened a backup with the cluster's key, which then counts as collected unless a member still has its file."),
     ]),
     route("GET", "retention", "Get the retention policy", &[Json(of::<RetentionReport>)]),
     route("POST", "retention", "Change the retention policy", &[Json(of::<RetentionReport>)]).body(of::<RetentionRequest>),

@@ -494,7 +494,7 @@ fn recovery(page: &mut Page, recoverability: &Recoverability) -> fmt::Result {
     let status = recoverability.status();
     page.gauge(
         "reckon_recoverable",
-        "1 if a server has read the archive back and it has the bundles for the recovery key, else 0",
+        "1 if a server has read the archive back, it has the bundles for the recovery key, and that key has been collected, else 0",
         u64::from(status.recoverable),
     )?;
     let proof = status.proof.clone().unwrap_or_default();

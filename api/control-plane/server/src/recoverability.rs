@@ -19,7 +19,7 @@ pub(crate) fn start(
     let (settings, trust) = (config.recovery.clone()?, trust.subscribe());
     let sources = Sources {
         settings,
-        pki: config.ca.with_file_name(""),
+        ca_file: std::path::absolute(&config.ca).unwrap_or_else(|_| config.ca.clone()),
         ca_key_file: config.ca_key.clone(),
         secrets_key_file: config.security.encryption.key_file.clone(),
         ca: Box::new(move || {

@@ -51,6 +51,7 @@ mod store;
 mod tail;
 mod times;
 mod transfer_timeout;
+mod uncollected;
 mod unlock;
 mod verify;
 pub mod write;

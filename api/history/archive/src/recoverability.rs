@@ -3,8 +3,9 @@
 //! Only the leader knows the archive, and only each server its key files, so each server adds its verdict to the exchange between peers.
 
 use crate::SharedStatus;
-use crate::recovery_key::{Keeper, NeededKey, Record, Sources};
+use crate::recovery_key::{Keeper, NeededKey, Record, RecoveryKey, Sources};
 use crate::reports::Proof;
+use crate::uncollected::Uncollected;
 use bytes::Bytes;
 use eventstore::{Time, VERSION_RECOVERY, View};
 use protocol::{RecoveryProof, RecoveryStatus, RecoveryWarning};
@@ -24,16 +25,19 @@ pub struct Recoverability {
     replica: Replica,
     archiving: SharedStatus,
     pub keeper: Arc<Keeper>,
+    uncollected: Uncollected,
     /// The answers of older releases to the last poll, by name.
     polled: Mutex<BTreeMap<String, RecoveryStatus>>,
 }
 
 impl Recoverability {
     pub fn new(replica: &Replica, archiving: SharedStatus, sources: Sources) -> Arc<Self> {
+        let keeper = Keeper::new(replica, sources);
         let this = Arc::new(Self {
             replica: replica.clone(),
             archiving,
-            keeper: Keeper::new(replica, sources),
+            uncollected: Uncollected::new(replica, &keeper),
+            keeper,
             polled: Mutex::default(),
         });
         serve_peers(replica, METHOD_STATUS, &this, |this, _| {
@@ -53,6 +57,7 @@ impl Recoverability {
             }
             logged = lost;
 
+            self.uncollected.publish();
             self.replica.publish(SECTION, &self.own());
             let older = self.replica.sections::<RecoveryStatus>(SECTION).older;
             let answers = ask_some(&self.replica, &older, METHOD_STATUS, Bytes::new()).await;
@@ -72,29 +77,51 @@ impl Recoverability {
 
     /// The leader's verdict, with every server's warnings.
     pub fn status(&self) -> RecoveryStatus {
-        let (own, leader) = (self.own(), self.replica.node().term_and_leader());
+        let (view, peers) = (self.replica.view(), self.peers());
+        let uncollected = self.uncollected.find(&view, &peers);
+        let own = self.verdict(&view, uncollected.as_ref());
+        let leader = self.replica.node().term_and_leader();
+        let of_leader = leader.and_then(|(_, leader)| peers.get(&leader.name));
+        let of_leader = of_leader.filter(|it| it.key_id == own.key_id);
+        let all = std::iter::once(&own).chain(peers.values());
+        let mut status = RecoveryStatus {
+            warnings: all.flat_map(|it| it.warnings.clone()).collect(),
+            ..of_leader.unwrap_or(&own).clone()
+        };
+
+        // The leader's verdict may be older than this view, or of an older release. If it gives another reason, the operator has two tasks.
+        let unmentioned = uncollected
+            .clone()
+            .filter(|it| status.reason.as_ref() != Some(&it.message));
+        status.warnings.extend(unmentioned);
+        require_collected(status, uncollected.as_ref())
+    }
+
+    /// The statuses of the peers that answer, by name.
+    fn peers(&self) -> BTreeMap<String, RecoveryStatus> {
         let mut peers = self
             .polled
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         peers.extend(self.replica.sections(SECTION).received);
-        let of_leader = leader.and_then(|(_, leader)| peers.get(&leader.name));
-        let of_leader = of_leader.filter(|it| it.key_id == own.key_id);
-        let all = std::iter::once(&own).chain(peers.values());
-        RecoveryStatus {
-            warnings: all.flat_map(|it| it.warnings.clone()).collect(),
-            ..of_leader.unwrap_or(&own).clone()
-        }
+        peers
     }
 
     fn own(&self) -> RecoveryStatus {
         let view = self.replica.view();
-        let record = Record::of(&view);
+        let uncollected = self.uncollected.find(&view, &self.peers());
+        self.verdict(&view, uncollected.as_ref())
+    }
+
+    fn verdict(&self, view: &View, uncollected: Option<&RecoveryWarning>) -> RecoveryStatus {
+        let record = Record::of(view);
         let mut messages = self.lost_keys();
-        messages.extend(self.keeper.sources.private_key_warning());
+        if uncollected.is_none() {
+            messages.extend(self.stray_key_warning());
+        }
         if self.replica.node().status().leads() {
-            let needed = NeededKey::all(&view, self.replica.store());
+            let needed = NeededKey::all(view, self.replica.store());
             messages.extend(record.iter().flat_map(|it| record_warnings(it, &needed)));
             if let Some(archive) = crate::status(&self.replica, &self.archiving) {
                 messages.extend(archive.warnings(&self.replica));
@@ -107,8 +134,8 @@ impl Recoverability {
             server: self.replica.name().to_owned(),
             message,
         });
-        let reach = self.reach(&view, record.as_ref());
-        RecoveryStatus {
+        let reach = self.reach(view, record.as_ref());
+        let status = RecoveryStatus {
             recoverable: reach.is_ok(),
             up_to: reach.as_ref().ok().map(|it| it.time.milli()),
             revision: reach.as_ref().ok().map(|it| it.revision),
@@ -119,8 +146,25 @@ impl Recoverability {
             }),
             reason: reach.err(),
             key_id: record.map(|record| record.key_id()),
+            uncollected_key: None,
             warnings: warnings.collect(),
-        }
+        };
+        require_collected(status, uncollected)
+    }
+
+    /// A key that was replaced, or that has opened a recovery, does not count against the cluster, but it opens backups.
+    fn stray_key_warning(&self) -> Option<String> {
+        let file = self
+            .keeper
+            .sources
+            .ca_file
+            .with_file_name(RecoveryKey::FILE);
+        file.exists().then(|| {
+            format!(
+                "a recovery key is in {}; move it off this server",
+                file.display()
+            )
+        })
     }
 
     /// The last event that can be recovered, or why there is none.
@@ -161,6 +205,21 @@ impl Recoverability {
             false => Err("the newest recovery bundle has not been read back yet".to_owned()),
         }
     }
+}
+
+/// A sound archive is of no use without the key. The proof stays, because it is about the archive alone.
+fn require_collected(
+    mut status: RecoveryStatus,
+    uncollected: Option<&RecoveryWarning>,
+) -> RecoveryStatus {
+    status.uncollected_key = uncollected.map(|it| it.message.clone());
+    if status.recoverable && uncollected.is_some() {
+        status.recoverable = false;
+        status.up_to = None;
+        status.revision = None;
+        status.reason.clone_from(&status.uncollected_key);
+    }
+    status
 }
 
 /// Present from the time that a bundle is sealed with a new recovery key until the archive has replaced it.

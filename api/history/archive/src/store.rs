@@ -13,6 +13,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
@@ -43,6 +44,8 @@ pub struct Archive {
     pub(crate) checked: Checked,
     /// The same store, if it can limit the length of a listing.
     pub(crate) pages: Option<cloud::Pages>,
+    /// That of a `file://` URL.
+    directory: Option<PathBuf>,
 }
 
 impl Archive {
@@ -53,7 +56,10 @@ impl Archive {
             _ => Err(()),
         }) {
             let mut made = DirBuilder::new();
-            let made = made.recursive(true).mode(0o700).create(&folder);
+            let made = made
+                .recursive(true)
+                .mode(private_files::PRIVATE)
+                .create(&folder);
             made.map_err(|error| ArchiveError::Url {
                 url: url.to_owned(),
                 why: format!("{}: {error}", folder.display()),
@@ -83,7 +89,10 @@ impl Archive {
                     return Err(no_url(format!("{} is not a directory", folder.display())));
                 }
                 let store = LocalFileSystem::new_with_prefix(&folder).map_err(failed)?;
-                Ok(Self::in_store(url, Arc::new(store.with_fsync(true))))
+                Ok(Self {
+                    directory: Some(folder),
+                    ..Self::in_store(url, Arc::new(store.with_fsync(true)))
+                })
             }
             "s3" | "gs" | "az" => {
                 let bucket = cloud::open(&parsed, std::env::vars_os()).map_err(failed)?;
@@ -104,6 +113,7 @@ impl Archive {
             prefix: Path::default(),
             checked: Checked::default(),
             pages: None,
+            directory: None,
         }
     }
 
@@ -227,6 +237,8 @@ impl Archive {
 
     /// Writes a file that is not there yet; false: it is.
     pub async fn put_new(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
+        self.make_private(name).await?;
+
         for attempt in 0..PUT_ATTEMPTS {
             let options = PutOptions::from(PutMode::Create);
             match self.store.put_opts(name, content.clone(), options).await {
@@ -248,6 +260,27 @@ impl Archive {
         Err(ArchiveError::Refused(format!(
             "failed to write {name}: the store reported a conflict {PUT_ATTEMPTS} times, and does not have the file; try again"
         )))
+    }
+
+    /// In a directory, makes the folder of the cluster that `name` belongs to private. The directory itself may have other uses.
+    async fn make_private(&self, name: &Path) -> Result<(), ArchiveError> {
+        let (Some(directory), Some((cluster, _))) =
+            (&self.directory, name.as_ref().split_once('/'))
+        else {
+            return Ok(());
+        };
+
+        let folder = directory.join(cluster);
+        let cause = format!("failed to create {}", folder.display());
+        // A network share may block.
+        let created = tokio::task::spawn_blocking(move || private_files::own_directory(&folder));
+        let created = created.await.unwrap_or_else(|error| Err(error.into()));
+        created.map_err(|error| {
+            self.failed()(object_store::Error::Generic {
+                store: "LocalFileSystem",
+                source: format!("{cause}: {error}").into(),
+            })
+        })
     }
 
     /// With `AWS_CONDITIONAL_PUT=disabled`. Another writer may come between the two requests.
@@ -312,6 +345,34 @@ mod tests {
         Archive::open(&url).unwrap();
         let error = Archive::begin("file://elsewhere/x").unwrap_err();
         assert!(error.to_string().contains("invalid archive URL"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn only_the_clusters_folder_is_made_private_in_a_directory_that_existed() {
+        use std::fs::{self, Permissions};
+        use std::os::unix::fs::PermissionsExt;
+
+        let directory = tempfile::tempdir().unwrap();
+        let (new, old) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        let folder = |cluster: Uuid| directory.path().join(cluster.to_string());
+        let mode = |path: PathBuf| path.metadata().unwrap().permissions().mode() & 0o777;
+        fs::create_dir(folder(old)).unwrap();
+        for path in [directory.path().to_owned(), folder(old)] {
+            fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+        }
+
+        let archive = Archive::begin(&format!("file://{}", directory.path().display())).unwrap();
+        for cluster in [new, old] {
+            let name = archive.root(cluster).join("events").join("1");
+            assert!(archive.put_new(&name, "a".into()).await.unwrap());
+            assert_eq!(mode(folder(cluster)), 0o700);
+            assert!(private_files::is_marker(
+                &folder(cluster).join(".gitignore")
+            ));
+        }
+
+        assert_eq!(mode(directory.path().to_owned()), 0o755);
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 2);
     }
 
     /// A restore takes hours, and one request that hangs must not end it.

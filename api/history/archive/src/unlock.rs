@@ -17,6 +17,8 @@ use uuid::Uuid;
 /// What the recovery key has opened.
 #[derive(Default)]
 pub struct Opened {
+    /// The id of that key.
+    pub key_id: Option<String>,
     /// In the order of the servers' names.
     pub servers: Vec<Bundle>,
     pub ca: Option<Authority>,
@@ -48,7 +50,10 @@ pub async fn unlock(
         Some(State::On(active)) => Some(active),
         _ => None,
     };
-    let mut opened = Opened::default();
+    let mut opened = Opened {
+        key_id: Some(key.id()),
+        ..Opened::default()
+    };
     let bundles = open_all(archive, &record, key, &mut opened).await?;
     let recorded_cas = Vec::from_iter(record.bundles.values().filter(|it| it.ca.is_some()));
     let is_opened = |entry: &&BundleEntry| bundles.iter().any(|it| it.ca_digest() == entry.ca);

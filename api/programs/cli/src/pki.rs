@@ -77,9 +77,7 @@ pub struct Pair {
 impl Pki {
     /// The authority in `root/pki`; made if there is none.
     pub fn open(root: &Path, owner: Option<Owner>, now: DateTime<Utc>) -> Result<Self> {
-        let folder = root.join("pki");
-        std::fs::create_dir_all(&folder)
-            .with_context(|| format!("failed to create the directory {}", folder.display()))?;
+        let folder = files::pki_directory(root)?;
         owner.map_or(Ok(()), |owner| owner.chown_recursive(&folder))?;
         let root = root.to_owned();
         let directory = Directory { root, owner };

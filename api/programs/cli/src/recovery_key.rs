@@ -26,6 +26,7 @@ pub fn generate(path: &Path) -> Result<RecoveryKey> {
         file.write_all(key.to_file().as_bytes())?;
         file.as_file().sync_all()?;
         file.persist_noclobber(&path)?;
+        private_files::ignore_file(&path);
         atomic_file::sync_directory(directory)
     };
     write().with_context(|| format!("failed to create {}", path.display()))?;
@@ -55,7 +56,7 @@ pub fn create_first(pki: &Path) -> Result<Option<String>> {
         Ok(())
     })?;
     Ok(Some(format!(
-        "created the recovery key {}; move it to a safe place apart from the servers and the backups",
+        "created the recovery key {}; the cluster is not recoverable until you move it to a safe place apart from the servers and the backups",
         private.display()
     )))
 }

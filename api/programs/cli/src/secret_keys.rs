@@ -1,7 +1,6 @@
 //! The key file of Secrets, for the commands: creating it, finding the one that opens a keyring, and copying it to a new cluster.
 
-use std::fs::DirBuilder;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, bail};
@@ -200,11 +199,7 @@ fn existing(path: &Path) -> Result<String> {
 fn write(path: &Path, text: &str) -> Result<()> {
     let path = std::path::absolute(path).context("failed to resolve the key file's path")?;
     let directory = path.parent().unwrap_or(&path);
-    let created = DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(directory);
-    created.with_context(|| format!("failed to create the directory {}", directory.display()))?;
+    files::named_directory(directory, private_files::PRIVATE)?;
     let owner = path.metadata().or_else(|_| directory.metadata())?;
     files::replace(&path, text.as_bytes(), 0o600, |beside| {
         if nix::unistd::geteuid().is_root() {

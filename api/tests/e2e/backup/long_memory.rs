@@ -49,8 +49,17 @@ fn wait_until(what: &str, is_done: impl Fn() -> bool) {
     }
 }
 
+/// Moves the recovery key off the servers, at the first call.
+fn collected_key(cluster: &Cluster) -> std::path::PathBuf {
+    let key = cluster.path("recovery.key");
+    if !key.exists() {
+        fs::rename(cluster.path("pki/recovery.key"), &key).unwrap();
+    }
+    key
+}
+
 fn recovers(cluster: &Cluster, url: &str) {
-    let key = cluster.path("pki/recovery.key");
+    let key = collected_key(cluster);
     let line = format!(
         "backup verify --backup {url} --recovery-key-file {}",
         key.display()
@@ -205,6 +214,7 @@ fn full_the_leader_expires_its_archive() {
     cluster.set("--archive-retention", "0s");
     cluster.up();
     wait_until("the expiry", || !first.exists());
+    collected_key(&cluster);
     let revision = paint(&cluster, "red").parse().ok();
     wait_until("a later recovery point", || {
         let recovery = &cluster.status()["recovery"];

@@ -12,7 +12,7 @@ use crate::harness::cluster::alone;
 use crate::harness::disks::Disk;
 use crate::harness::faketime::WallClock;
 use crate::harness::process::Process;
-use crate::harness::site::{Site, admin_of};
+use crate::harness::site::{Site, admin_of, stdout};
 
 #[test]
 #[ignore = "system"]
@@ -47,7 +47,7 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
 
     let cluster = admin_of(1);
     let with_host = format!("{cluster} --server-data-dir server-1 --agent-data-dir agent");
-    let key = "finding recovery: server-1: the recovery key is still in";
+    let key = "finding recovery: not recoverable: the recovery key is still in";
     wait_for(&site, &cluster, &[key, "ok nodes: 1 of 1"]);
     fs::rename(
         site.path("server-1/pki/recovery.key"),
@@ -144,6 +144,7 @@ fn an_expiring_certificate_a_missing_backup_and_a_full_disk_are_named() {
     let site = Site::new();
     let disk = Disk::in_memory(site.path("server-1"));
     issue_certificates(&site);
+    stdout(site.run("secrets new-key secrets.key"));
     let config = format!(
         "ca = '../ca.crt'\ncert = '../server-1.crt'\nlisten = '{}'",
         site.address(1)

@@ -5,9 +5,11 @@ use std::fs;
 use std::path::Path;
 
 use agent::runtime::images::{build_archive, busybox_image};
+use apiserver::secrets::KeyFile;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
 };
+use seams::SystemEntropy;
 use serde_json::{Value, json};
 
 use crate::harness::cluster::run;
@@ -41,6 +43,7 @@ impl Networked {
             params.self_signed(&key).unwrap().pem(),
         )
         .unwrap();
+        fs::write(hosts.path(KeyFile::NAME), KeyFile::new_line(&SystemEntropy)).unwrap();
         fs::create_dir(hosts.path("images")).unwrap();
         let web = busybox_image(&image::reference("1"), "1").unwrap();
         build_archive(&web, &hosts.path("images/web.tar")).unwrap();

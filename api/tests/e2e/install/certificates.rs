@@ -12,7 +12,7 @@ use security::authority::{NODES_GROUP, SERVED_NAMES, SERVERS_GROUP};
 
 use crate::harness::cluster::{run, said_by};
 use crate::harness::process::Process;
-use crate::harness::site::Site;
+use crate::harness::site::{Site, stdout};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 type Edit = fn(&mut CertificateParams);
@@ -31,14 +31,26 @@ fn authority(name: &str) -> Authority {
     .unwrap()
 }
 
-fn site_with_authority() -> (Site, Authority) {
+pub(super) fn site_without_key() -> (Site, Authority) {
     let (site, authority) = (Site::new(), authority("own-ca"));
     fs::write(site.path("ca.crt"), authority.pem()).unwrap();
     (site, authority)
 }
 
+fn site_with_authority() -> (Site, Authority) {
+    let (site, authority) = site_without_key();
+    stdout(site.run("secrets new-key secrets.key"));
+    (site, authority)
+}
+
 /// Writes `NAME.crt` and `NAME.key`, and returns the flags that name them.
-fn issue(site: &Site, authority: &Authority, name: &str, group: &str, edit: Edit) -> String {
+pub(super) fn issue(
+    site: &Site,
+    authority: &Authority,
+    name: &str,
+    group: &str,
+    edit: Edit,
+) -> String {
     let own = [name, "127.0.0.11", "127.0.0.12"].into_iter();
     let names: Vec<String> = own.chain(SERVED_NAMES).map(str::to_owned).collect();
     let mut params = CertificateParams::new(names).unwrap();

@@ -109,6 +109,9 @@ impl Cluster {
             .collect::<Result<_>>()?;
         let names: Vec<String> = configs.iter().map(|config| config.name.clone()).collect();
         let pki = Pki::make(&root.join("pki"), &names)?;
+        if matches!(system, System::Reckon) {
+            reckon::create_secrets_key(&paths.reckon, &pki)?;
+        }
         let members = configs
             .iter()
             .map(|config| Member {

@@ -2,6 +2,24 @@
 
 use super::MemberConfig;
 use crate::pki::Pki;
+use anyhow::{Context, Result, ensure};
+use std::path::Path;
+use std::process::Command;
+
+/// A new cluster does not start without that key.
+pub(super) fn create_secrets_key(program: &Path, pki: &Pki) -> Result<()> {
+    let output = Command::new(program)
+        .args(["secrets", "new-key"])
+        .arg(pki.ca_file().with_file_name("secrets.key"))
+        .output()
+        .with_context(|| format!("cannot run {}", program.display()))?;
+    ensure!(
+        output.status.success(),
+        "cannot create the key of the Secrets: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
+}
 
 pub(super) fn arguments(own: &MemberConfig, all: &[MemberConfig], pki: &Pki) -> Vec<String> {
     let cluster: Vec<String> = all

@@ -73,6 +73,7 @@ pub(super) fn start(
         .map_or(Ok(()), std::fs::create_dir_all)
         .and_then(|()| append(config, &[], &Now::of(replica)))
         .map_err(|error| format!("--audit-log-path {}: {error}", config.path.display()))?;
+    ignore_in_git(&config.path);
     let (sender, receiver) = queue::new("log", QUEUED_EVENTS, counters);
     background.push(
         tokio::spawn(tasks::finite(
@@ -163,6 +164,16 @@ fn name_parts(path: &Path) -> (String, String) {
     let stem = path.file_stem().unwrap_or_default().display();
     let extension = path.extension().map(|it| format!(".{}", it.display()));
     (format!("{stem}-"), extension.unwrap_or_default())
+}
+
+/// Covers the rotated files too.
+fn ignore_in_git(path: &Path) {
+    private_files::ignore_file(path);
+
+    let (before, after) = name_parts(path);
+    let [before, after] = [before, after].map(|part| private_files::escape(&part));
+    let rotated = format!("{before}????-??-??T??-??-??.???{after}");
+    private_files::ignore(&path.with_file_name("."), [rotated.as_str()]);
 }
 
 fn backup_path(path: &Path, now: SystemTime) -> PathBuf {

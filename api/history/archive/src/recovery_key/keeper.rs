@@ -1,11 +1,13 @@
 //! Keeps a server's bundle current, and copies of the others', so that any server can write a whole backup while another is down.
 
 use super::needed::past_entries;
-use super::{Bundle, BundleEntry, BundleSet, CaKey, NeededKey, Record, Sources};
+use super::{Bundle, BundleEntry, BundleSet, CaKey, Custody, Holder, NeededKey, Record, Sources};
 use apiserver::secrets::records::State;
 use apiserver::server_write;
 use bytes::Bytes;
-use eventstore::{Digest, Key, VERSION_HANDOVER, VERSION_RECOVERY, View, decode, encode};
+use eventstore::{
+    Digest, Key, VERSION_HANDOVER, VERSION_KEY_CUSTODY, VERSION_RECOVERY, View, decode, encode,
+};
 use replica::Replica;
 use replica::membership::stored;
 use replica::peer_calls::{ask_peers, serve_peers};
@@ -128,7 +130,18 @@ impl Keeper {
         self.held().files.get(digest).cloned()
     }
 
-    fn is_member(&self, name: &str) -> bool {
+    /// This server, if it has the file of the record's key.
+    pub(crate) fn claim(&self, record: &Record) -> Option<Holder> {
+        let (id, name) = (self.replica.node().id(), self.replica.name());
+        Holder::claim(&self.sources.ca_file, &record.public_key, id, name)
+    }
+
+    pub(crate) fn has_member(&self, id: u64) -> bool {
+        let status = self.replica.node().status();
+        status.members.iter().any(|it| it.peer.id == id)
+    }
+
+    pub(crate) fn is_member(&self, name: &str) -> bool {
         let status = self.replica.node().status();
         status.members.iter().any(|it| it.peer.name == name)
     }
@@ -177,7 +190,7 @@ impl Keeper {
         }
     }
 
-    /// The record with this server's present bundle, and with a former bundle only for a key that no member has. None: `view` has that,
+    /// The record with this server's present bundle and custody, and with a former bundle only for a key that no member has. None: `view` has that,
     /// or no key. Without `may_seal` it only finds out whether there is a change.
     fn next_record(
         &self,
@@ -199,6 +212,16 @@ impl Keeper {
             };
             record.public_key = public_key;
         }
+        if view.level >= VERSION_KEY_CUSTODY {
+            record.custody = Custody::next(
+                record.custody.take(),
+                &record.public_key,
+                self.replica.node().id(),
+                self.claim(&record),
+                |id| self.has_member(id),
+            );
+        }
+
         let bundle = self.sources.bundle(view, files);
         let digest = match self.sealed(bundle.fingerprint(&record.public_key)) {
             Some(digest) => digest,

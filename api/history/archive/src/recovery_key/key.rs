@@ -8,7 +8,7 @@ use eventstore::Digest;
 pub struct RecoveryKey(Identity);
 
 impl RecoveryKey {
-    /// The file in `pki/` through which a new cluster's key reaches the operator. No server reads it.
+    /// The file in `pki/` through which a new cluster's key reaches the operator. A server reads it only to tell which key it is.
     pub const FILE: &str = "recovery.key";
     /// The file in `pki/` with the public key that a cluster takes if it has none.
     pub const PUBLIC_FILE: &str = "recovery.pub";

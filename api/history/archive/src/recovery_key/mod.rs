@@ -4,15 +4,18 @@
 //! because nothing can be erased from it, and a replaced key must stop opening the archive.
 
 mod bundle;
+mod custody;
 mod holders;
 mod keeper;
 mod key;
+mod key_file;
 mod needed;
 mod record;
 pub mod route;
 mod sources;
 
 pub use bundle::{Bundle, BundleSet, ServerSettings};
+pub use custody::{Custody, Holder};
 pub use holders::Holders;
 pub use keeper::Keeper;
 pub use key::RecoveryKey;

@@ -1,6 +1,7 @@
 //! The hidden object `~recovery/cluster`: the public key, and the bundles that a backup must have. None of it is secret.
 
-use eventstore::{Digest, Intent, Key, Object, View};
+use super::Custody;
+use eventstore::{Change, Digest, Intent, Key, Object, VERSION_KEY_CUSTODY, View};
 use replica::Draft;
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ pub struct Record {
     /// From level 9.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_key: Option<CaKey>,
+    /// From level 11.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub custody: Option<Custody>,
 }
 
 /// Whether backups must have the CA's key.
@@ -90,8 +94,26 @@ impl Record {
         if record.cluster != cluster {
             record.cluster = cluster;
             record.bundles.clear();
+            record.custody = record.custody.map(Custody::inherited);
         }
         Some(record)
+    }
+
+    /// The change by which a recovery records that the key with this id has opened it. None: the cluster has another key, or its level
+    /// is too low.
+    pub fn opened_by(view: &View, key_id: &str) -> Option<Change> {
+        // It keeps the ancestor's bundles, which tell what keys that cluster had.
+        let mut record: Self = stored::spec(view.get(&Self::key())?)?;
+        if view.level < VERSION_KEY_CUSTODY || record.key_id() != key_id {
+            return None;
+        }
+
+        record.custody = Some(Custody::Opened);
+        Some(record.change())
+    }
+
+    fn change(&self) -> Change {
+        stored::put(Self::key(), "RecoveryKey", self)
     }
 
     pub(super) fn draft(self, view: &View, what: &str) -> Draft {
@@ -99,11 +121,7 @@ impl Record {
         Draft::objects(
             Intent::Reconcile { what: what.into() },
             vec![stored::unchanged(view, Self::key())],
-            vec![stored::put(
-                Self::key(),
-                "RecoveryKey",
-                &Self { cluster, ..self },
-            )],
+            vec![Self { cluster, ..self }.change()],
         )
     }
 }

@@ -1,4 +1,4 @@
-//! `POST /reckon/v1/recovery-key`: sets or replaces the public half of the recovery key.
+//! `POST /reckon/v1/recovery-key`: sets or replaces the public half of the recovery key, or records that the caller has the key.
 
 use super::needed::secrets_key_id;
 use super::{Holders, Keeper, NeededKey, Record, key};
@@ -8,6 +8,7 @@ use apiserver::secrets::records::{self, State};
 use apiserver::server_write;
 use eventstore::{VERSION_RECOVERY, View};
 use protocol::{NewRecoveryKey, RecoveryKeyRequest};
+use replica::Draft;
 use serde_json::Value;
 use types::error::StatusError;
 
@@ -28,7 +29,12 @@ pub async fn serve(call: &RequestContext, keeper: Option<&Keeper>) -> Result<Rep
         _ if view.level < VERSION_RECOVERY => Err(conflict(
             "the format level has not been raised yet; upgrade every server, run 'reckon upgrade finish', and try again",
         )),
-        Some(record) if record.public_key == public_key => Ok(None),
+        Some(record) if record.public_key == public_key => {
+            let is_verified = call.query.flag("verified");
+            Ok(keeper
+                .filter(|_| is_verified)
+                .and_then(|keeper| collected(keeper, view, record)))
+        }
         Some(_) if !asked.replace => Err(conflict(
             "the cluster already has a recovery key; use 'reckon recovery-key replace' to replace it",
         )),
@@ -49,6 +55,7 @@ pub async fn serve(call: &RequestContext, keeper: Option<&Keeper>) -> Result<Rep
                 record.bundles.retain(|_, entry| !key.is_in(entry));
             }
             record.public_key.clone_from(&public_key);
+            record.custody = None;
             Ok(Some(record.draft(view, "set the recovery key")))
         }
     };
@@ -67,6 +74,13 @@ pub async fn serve(call: &RequestContext, keeper: Option<&Keeper>) -> Result<Rep
             warnings,
         },
     ))
+}
+
+/// None: the key counts as collected already, or a member has its file and will see it go.
+fn collected(keeper: &Keeper, view: &View, mut record: Record) -> Option<Draft> {
+    let custody = record.custody.take()?;
+    let needs_proof = custody.needs_proof(|id| keeper.has_member(id));
+    needs_proof.then(|| record.draft(view, "record that the recovery key was verified"))
 }
 
 /// The new key gets the wrapping key in use, which opens every copy of the keyring since the last rotation.

@@ -12,8 +12,8 @@ const MAX_FILE_BYTES: u64 = 256 << 10;
 
 pub struct Sources {
     pub settings: ServerSettings,
-    /// The directory of the CA's certificate.
-    pub pki: PathBuf,
+    /// The CA's certificate, beside which are the recovery key's files.
+    pub ca_file: PathBuf,
     pub ca_key_file: Option<PathBuf>,
     pub secrets_key_file: Option<KeyFile>,
     /// The CA's certificates and key that are in use, as PEM.
@@ -77,7 +77,7 @@ impl Sources {
 
     /// The key for a cluster that has none.
     pub(super) fn first_public_key(&self) -> Result<Option<String>, String> {
-        let path = self.pki.join(RecoveryKey::PUBLIC_FILE);
+        let path = self.ca_file.with_file_name(RecoveryKey::PUBLIC_FILE);
         if !path.exists() {
             return Ok(None);
         }
@@ -105,16 +105,5 @@ impl Sources {
             )
         });
         secrets.into_iter().chain(ca).collect()
-    }
-
-    pub fn private_key_warning(&self) -> Option<String> {
-        let path = self.pki.join(RecoveryKey::FILE);
-        path.exists().then(|| {
-            format!(
-                "the recovery key is still in {}, and would be lost with this disk. Move it to a safe place apart from the servers and \
-                 the backups",
-                path.display()
-            )
-        })
     }
 }

@@ -23,6 +23,7 @@ pub(crate) use writer::roll_back;
 
 use crate::local_proposal::new_id;
 use apiserver::registry::former_nodes;
+use archive::recovery_key::Record;
 use archive::secret_keys::SecretKeys;
 use archive::{Archive, ArchiveError, Chain, Chains, Moment, Progress, select_cluster};
 use eventstore::{Command, Intent, MAX_GAP, Text, Time, View};
@@ -59,6 +60,8 @@ pub struct RestoreOptions {
     /// Also load the history before the newest base.
     pub full_history: bool,
     pub secrets: SecretKeys,
+    /// The id of the recovery key that has opened the backup.
+    pub recovery_key: Option<String>,
     /// Go on although later revocations and keys may be unreadable.
     pub accepts_unreadable: bool,
     pub is_drill: bool,
@@ -117,6 +120,8 @@ pub async fn restore(
     // Before anything is made.
     let chain = chains.holding(moment)?;
     revision_gap(chain, &chains, asked)?;
+    private_files::named_directory(data_dir, private_files::PRIVATE)
+        .map_err(|error| refused(format!("failed to create {}: {error}", data_dir.display())))?;
     let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(data_dir).map_err(failed)?);
     must_be_unused(&*directory, data_dir)?;
     let outside = RestoreSeams {
@@ -216,6 +221,8 @@ async fn restore_from_chains(
     sessions::reopen(&mut writer, &before)?;
     let mut records = vec![new_lineage(&before, &store.view(), asked).change()];
     records.extend(asked.secrets.state_change(latest));
+    let key_id = asked.recovery_key.as_deref();
+    records.extend(key_id.and_then(|id| Record::opened_by(&store.view(), id)));
     if !asked.keep_workloads && !nodes.is_empty() {
         records.push(former_nodes::record(nodes, store.view().time()));
     }

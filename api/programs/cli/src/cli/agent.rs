@@ -178,6 +178,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         node = credentials::of_node(&args) => node?,
         () = &mut stop => return Ok(ExitCode::SUCCESS),
     };
+    super::data_directory::prepare(&args.data_dir, crate::installation::Role::Agent)?;
     let cluster = match args.cluster {
         Some(cluster) => cluster,
         None => std::fs::read(&node.files.ca)

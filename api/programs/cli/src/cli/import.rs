@@ -2,9 +2,9 @@
 
 mod rehearsal;
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -26,9 +26,10 @@ use super::progress::Progress;
 use super::recover::servers::{self, Server};
 use super::{MIGRATION_GAP, operator};
 use crate::address::{self, ranges};
+use crate::installation::Role;
 use crate::pki::{self, saved};
-use crate::recovery_key;
 use crate::secret_keys::{self, KeyArgs};
+use crate::{files, recovery_key};
 
 /// A running controller renews its Lease within this time.
 const WRITERS_WAIT: Duration = Duration::from_secs(5);
@@ -90,7 +91,11 @@ pub fn run(args: Args) -> Result<ExitCode> {
 impl Args {
     async fn import(&self, scratch: &Path) -> Result<ExitCode> {
         let mut entries = fs::read_dir(&self.data_dir).into_iter().flatten().flatten();
-        let harmless = ["lost+found", ::server::manifests::DIRECTORY];
+        let harmless = [
+            "lost+found",
+            private_files::MARKER,
+            ::server::manifests::DIRECTORY,
+        ];
         ensure!(
             self.check || entries.all(|it| harmless.iter().any(|name| it.file_name() == *name)),
             "{} is not empty; use another --data-dir",
@@ -117,6 +122,7 @@ impl Args {
             ));
         } else {
             let (servers, pki) = (self.servers(&survey.settings)?, self.data_dir.join("pki"));
+            super::data_directory::prepare(&self.data_dir, Role::Server)?;
             saved::install(&authority, &pki)?;
             servers::write(&servers)?;
             lines.extend(recovery_key::create_first(&pki)?);
@@ -177,8 +183,7 @@ impl Args {
 
     /// Returns the new cluster's revision.
     async fn write(&self, survey: &Survey, directory: &Path) -> Result<u64> {
-        let pki = directory.join("pki");
-        DirBuilder::new().recursive(true).mode(0o700).create(&pki)?;
+        let pki = files::pki_directory(directory)?;
         secret_keys::create(&pki)?;
         let keys = KeyArgs {
             secrets_key_file: None,

@@ -137,9 +137,7 @@ async fn until_admitted<T>(
     data_dir: &Path,
     ask: impl AsyncFn() -> Result<T, JoinError>,
 ) -> Result<T> {
-    let pki = data_dir.join("pki");
-    fs::create_dir_all(&pki)
-        .with_context(|| format!("failed to create the directory {}", pki.display()))?;
+    files::pki_directory(data_dir)?;
     let deadline = Instant::now() + JOIN_TIMEOUT;
     loop {
         let last = match ask().await {

@@ -2,9 +2,8 @@
 
 mod kubeconfigs;
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::net::SocketAddr;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -25,6 +24,7 @@ use tokio::sync::oneshot;
 use super::read_only::{MirrorSettings, Server};
 use super::server::security::console::ConsoleArgs;
 use crate::address::{self, ranges};
+use crate::installation::Role;
 use crate::pki::Pki;
 use crate::{files, recovery_key, secret_keys};
 
@@ -248,19 +248,17 @@ async fn prepare(directory: &Path, source: &Source, selection: &Selection) -> Re
     if known.is_none() && stage(directory) != Stage::AwaitsFirstStart {
         let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
         ensure!(
-            entries.all(|it| it.file_name() == "lost+found"),
+            entries
+                .all(|it| it.file_name() == "lost+found" || private_files::is_marker(&it.path())),
             "{shown} is not empty and holds no mirror; use another --data-dir"
         );
         selection
             .check(source)
             .await
             .with_context(|| format!("failed to mirror {}", source.url()))?;
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(directory)
-            .with_context(|| format!("failed to create the directory {shown}"))?;
     }
+    super::data_directory::prepare(directory, Role::Server)?;
+    private_files::ignore(directory, ["mirror-*"]);
     let current = tokio::time::timeout(RANGES_TIMEOUT, adoption::import::service_ranges(source))
         .await
         .ok()

@@ -7,6 +7,7 @@ mod agent;
 mod backup;
 mod certificate;
 mod config_file;
+mod data_directory;
 mod demo_image;
 mod doctor;
 mod export;

@@ -12,7 +12,7 @@ pub fn new_key(file: &Path) -> Result<ExitCode> {
     let id = secret_keys::add_key(file)?;
     output::write(&format!(
         "Added the key {id} to {}. Copy the file to every server. If the cluster has no recovery key, also keep a copy apart from your \
-         backups.\nThen run 'reckon secrets enable', or 'reckon secrets rotate' if Secrets are encrypted already.\n",
+         backups.\nIf the cluster is running, then run 'reckon secrets enable', or 'reckon secrets rotate' if Secrets are encrypted already.\n",
         file.display()
     ))?;
     Ok(ExitCode::SUCCESS)

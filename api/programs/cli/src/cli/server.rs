@@ -23,7 +23,8 @@ use clap::{ArgGroup, Args as _, FromArgMatches};
 use recovery::offline::{OfflineError, RecoveryOptions};
 
 use super::join::TokenArgs;
-use super::{REVISION_GAP, offline, operator, parent};
+use super::{REVISION_GAP, data_directory, offline, operator, parent};
+use crate::installation::Role;
 use crate::{address, secret_keys};
 use client::exit_code::REMOVED;
 use client::output::{Format, eprint_line};
@@ -55,7 +56,8 @@ Examples:
   # Each additional server
   reckon server --join https://10.0.0.1:6443 --token TOKEN
 
-  # With your own certificates
+  # With your own certificates. Every server needs the same secrets.key beside ca.crt
+  reckon secrets new-key secrets.key
   reckon server --name server-1 --ca ca.crt --cert server-1.crt --key server-1.key \\
       --initial-cluster server-1=10.0.0.1:6443,server-2=10.0.0.2:6443,server-3=10.0.0.3:6443
 
@@ -229,6 +231,8 @@ pub fn run(args: Args) -> Result<ExitCode> {
             config = setup::config(args) => config?,
             () = &mut stop => return Ok(ExitCode::SUCCESS),
         };
+        identity::require_secrets_key(&config)?;
+        data_directory::prepare(&config.data_dir, Role::Server)?;
         if init {
             first_tokens::start(&config)?;
         }

@@ -2,7 +2,7 @@
 //!
 //! A step that fails ends the run. The data and the program go last, so the same command can continue afterwards.
 
-mod data;
+pub(super) mod data;
 mod files;
 mod tree;
 mod warnings;

@@ -1,8 +1,6 @@
 //! Copies the CA between a `pki/` directory and a backup. A different CA is never overwritten.
 
-use std::fs::DirBuilder;
 use std::io::ErrorKind;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
@@ -53,8 +51,7 @@ pub fn check_fits(authority: &Authority, pki: &Path) -> Result<()> {
 /// Writes those of the CA's files that the directory lacks.
 pub fn install(authority: &Authority, pki: &Path) -> Result<()> {
     check_fits(authority, pki)?;
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(pki);
-    created.with_context(|| format!("failed to create the directory {}", pki.display()))?;
+    files::named_directory(pki, private_files::PRIVATE)?;
     for (name, text, mode) in [
         ("ca.key", &authority.key, 0o600),
         ("ca.crt", &authority.certificate, 0o644),

@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 use crate::files;
 use crate::owner::Owner;
 
+/// What no private file or subfolder covers, as patterns for git.
+const LOOSE_FILES: &str = "cluster.json up.lock server-[0-9]*.log* server-[0-9]*.pid agent-[0-9]*.log* agent-[0-9]*.pid \
+    simulated-nodes.log* simulated-nodes.pid";
 /// A log that has grown beyond this is put aside when its member starts; one such is kept.
 const MAX_LOG_BYTES: u64 = 64 << 20;
 /// Lines shown of the log of a member that failed.
@@ -67,8 +70,9 @@ impl Directory {
     /// Makes it if it is not there. `root` is absolute.
     pub fn open(root: &Path, owner: Option<Owner>) -> Result<Self> {
         let fresh = !root.exists();
-        fs::create_dir_all(root)
-            .with_context(|| format!("failed to create the directory {}", root.display()))?;
+        // The agents' directories are in it.
+        files::named_directory(root, private_files::TRAVERSABLE)?;
+        private_files::ignore(root, LOOSE_FILES.split_whitespace());
         let lock = lock(root)?;
         let directory = Self {
             root: root.to_path_buf(),
@@ -76,7 +80,7 @@ impl Directory {
             _lock: lock,
         };
         if fresh {
-            directory.chown(root)?;
+            owner.map_or(Ok(()), |owner| owner.chown_recursive(root))?;
         }
         directory.chown(&root.join("up.lock"))?;
         directory.folder("images")?;

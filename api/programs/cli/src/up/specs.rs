@@ -11,6 +11,7 @@ use nix::sys::signal::Signal;
 use super::directory::{ClusterLayout, Directory};
 use super::member::{Role, Spec};
 use super::{Request, SIMULATED_PREFIX};
+use crate::files;
 use crate::pki::{Pair, Pki};
 
 pub fn server_name(number: u32) -> String {
@@ -61,6 +62,7 @@ pub fn server(
     let listen = SocketAddr::new(request.listen, port(number, recorded));
     let mut arguments = Arguments::new("server", request);
     arguments.flag("--name", &name);
+    files::own_directory(&directory.path(&name))?;
     arguments.flag("--data-dir", directory.folder(&name)?);
     arguments.flag("--listen", listen.to_string());
     if number <= recorded.first_members() {
@@ -106,8 +108,7 @@ pub fn agent(
     let pair = pki.agent(name)?;
     let data = directory.path(name);
     // containerd's, and so root's: not the caller's.
-    std::fs::create_dir_all(&data)
-        .with_context(|| format!("failed to create the directory {}", data.display()))?;
+    files::named_directory(&data, private_files::TRAVERSABLE)?;
     let mut arguments = Arguments::new("agent", request);
     arguments.flag("--name", name);
     arguments.flag("--data-dir", &data);

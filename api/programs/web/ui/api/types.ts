@@ -3217,6 +3217,10 @@ export interface RecoveryStatus {
    */
   proof?: RecoveryProof | null;
   /**
+   * Why the recovery key does not count as collected, with the remedy. While this is present, the cluster is not recoverable.
+   */
+  uncollectedKey?: string | null;
+  /**
    * The warnings of all servers that answer this one.
    */
   warnings: RecoveryWarning[];

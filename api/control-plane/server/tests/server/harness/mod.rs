@@ -52,6 +52,8 @@ pub(crate) struct Setup {
     pub security: security::config::SecurityConfig,
     /// The highest format level that it supports.
     pub max_level: u32,
+    /// The recovery key's files are beside it. It need not exist.
+    pub ca_file: PathBuf,
 }
 
 impl Default for Setup {
@@ -67,6 +69,7 @@ impl Default for Setup {
             disk: None,
             security: Default::default(),
             max_level: eventstore::MAX_SUPPORTED_VERSION,
+            ca_file: "none".into(),
         }
     }
 }
@@ -171,7 +174,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
             .collect(),
         joined: place.joined,
         ca_key,
-        ca: "none".into(),
+        ca: setup.ca_file,
         cert: "none".into(),
         key: "none".into(),
         node_grace_s: 40,

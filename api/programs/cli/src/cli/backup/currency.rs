@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use archive::{Archive, Chains, Next, Source, branches};
 use client::connection::Connection;
+use client::rest::Client;
 use eventstore::Time;
 use eventstore_disk::backup::Segment;
 use seams::{Clock, SystemClock};
@@ -19,7 +20,7 @@ pub struct CurrencyArgs {
     /// Fail if the backup's last event is older than this, such as 15m. With --live: if an event that it lacks is
     #[arg(long, value_name = "DURATION", value_parser = client::input::duration::seconds_with_unit)]
     max_age: Option<u64>,
-    /// Fail unless the backup has the history of the cluster in the kubeconfig
+    /// Fail unless the backup has the history of the cluster in the kubeconfig, and that cluster's recovery key has been collected
     #[arg(long, conflicts_with = "cluster")]
     live: bool,
     /// With --live: the kubeconfig file
@@ -53,6 +54,14 @@ impl CurrencyArgs {
             .cluster
             .context("the server's status has no cluster id")
             .map(Some)
+    }
+
+    /// None without `--live`.
+    pub fn live_client(&self) -> Result<Option<Client>> {
+        if !self.live {
+            return Ok(None);
+        }
+        Ok(Some(self.connection().client()?))
     }
 
     /// Why the backup is not current, if that was asked and it is not.

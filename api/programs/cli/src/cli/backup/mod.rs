@@ -1,5 +1,6 @@
 //! `reckon backup`: history as files, from which a cluster can be restored as of any moment. One file per subcommand.
 
+mod collected;
 mod create;
 mod currency;
 mod expire;

@@ -7,10 +7,11 @@ use archive::{Archive, Chains, Report, Verified, verify};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{URLS, size};
+use super::{URLS, collected, size};
 use crate::backup_keys::{BackupKeyArgs, choose_unambiguous};
 use crate::cli::progress::Progress;
 use crate::cli::{REVISION_GAP, recover};
+use crate::recovery_key;
 use client::exit_code::INTERRUPTED;
 use client::output::{self, Format};
 use client::signal::shutdown_signal;
@@ -26,7 +27,8 @@ archived. Fails if a file is corrupt, or is missing between other files, unless 
 backup, delete the corrupt files: 'reckon backup create', or a leader with --archive, rewrites the history that the cluster still has.
 
 Also fails without the keyring or a recovery bundle that the history needs, or if the backup has lost the CA's key or the key of the \
-Secrets. It only warns if no server was given the CA's key. Given a key, it tries a recovery too, and fails if that does.
+Secrets. It only warns if no server was given the CA's key. Given a key, it tries a recovery too, and fails if that does. With \
+--live, that also proves to the cluster that you have a recovery key whose server has left.
 
 {URLS}"))]
 pub struct Args {
@@ -113,8 +115,25 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     if let Some(why) = &objection {
         (answer["ok"], answer["notCurrent"]) = (json!(false), json!(why));
     }
+    let is_sound = answer["ok"] == true;
+    let uncollected = match args.currency.live_client()? {
+        Some(client) if is_sound => {
+            let proved = args
+                .keys
+                .recovery_key_file
+                .as_deref()
+                .map(recovery_key::read);
+            collected::objection(&client, proved.transpose()?.as_ref()).await?
+        }
+        _ => None,
+    };
+    if let Some(why) = &uncollected {
+        answer["ok"] = json!(false);
+        answer["recoverable"] = json!(false);
+        answer["reason"] = json!(why);
+    }
     output::print(args.output, &answer, || text)?;
-    if let Some(why) = objection {
+    if let Some(why) = objection.or(uncollected) {
         bail!("backup verification failed: {why}");
     }
     recovery

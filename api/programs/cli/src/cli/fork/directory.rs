@@ -1,8 +1,8 @@
 //! A fork's directory: a temporary one, or one that the user names and that is kept once the fork is complete.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -14,9 +14,10 @@ use crate::files;
 use client::output::shell_quote;
 
 const RECORD: &str = "fork.json";
+pub(super) const LOG_FILE: &str = "fork.log";
 const SERVER_DATA: &str = "server";
 /// The data includes the source's Secrets.
-const MODE: u32 = 0o700;
+const MODE: u32 = private_files::PRIVATE;
 
 /// What a later start needs. A new field needs a default.
 #[derive(Serialize, Deserialize)]
@@ -45,6 +46,9 @@ impl Directory {
         let temporary = temporary.transpose();
         let temporary =
             temporary.context("failed to create a temporary directory; check $TMPDIR")?;
+        if let Some(temporary) = &temporary {
+            files::own_directory(temporary.path())?;
+        }
         let root = temporary.as_ref().map(TempDir::path).or(named);
         let root = std::path::absolute(root.unwrap_or(Path::new("")))
             .context("failed to resolve the path of the data directory")?;
@@ -77,20 +81,21 @@ impl Directory {
     /// Refuses a directory with any content, because a CA found there might be the real cluster's.
     pub fn create_server_data(&mut self) -> Result<PathBuf> {
         let shown = self.root.display();
-        if fs::read_dir(&self.root).is_ok_and(|mut entries| entries.next().is_some()) {
+        let mut entries = fs::read_dir(&self.root).into_iter().flatten().flatten();
+        if entries.any(|entry| !private_files::is_marker(&entry.path())) {
             bail!("{shown} is not empty and holds no fork; use an empty directory");
         }
-        let mut builder = DirBuilder::new();
-        let created = builder
-            .recursive(true)
-            .mode(MODE)
-            .create(self.server_data());
-        created.with_context(|| format!("failed to create the directory {shown}"))?;
+        files::named_directory(&self.root, MODE)?;
+        files::own_directory(&self.server_data())?;
         self.is_incomplete = true;
         Ok(self.server_data())
     }
 
     pub fn keep(&mut self, forked: &Forked, port: u16) -> Result<()> {
+        // A fork that an earlier release has kept is not marked yet.
+        files::own_directory(&self.server_data())?;
+        private_files::ignore(&self.root, [RECORD, LOG_FILE]);
+
         let forked = forked.clone();
         let record = serde_json::to_vec_pretty(&Record { forked, port })?;
         files::replace(&self.root.join(RECORD), &record, 0o644, |_| Ok(()))?;

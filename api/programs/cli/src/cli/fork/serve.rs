@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use types::json::items;
 
-use super::directory::Directory;
+use super::directory::{Directory, LOG_FILE};
 use crate::cli::progress::Progress;
 use crate::files;
 use crate::logging::LogArgs;
@@ -29,7 +29,6 @@ use client::output::{self, Format, shell_quote, yaml};
 use client::rest::Client;
 
 const SERVER_NAME: &str = "fork";
-const LOG_FILE: &str = "fork.log";
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL: Duration = Duration::from_millis(100);
 

@@ -12,8 +12,9 @@ use super::keys::{Ca, Keys};
 use super::text::{self, summary};
 use super::{Request, servers};
 use crate::backup_keys::choose_unambiguous;
-use crate::cli::operator;
 use crate::cli::progress::Progress;
+use crate::cli::{data_directory, operator};
+use crate::installation::Role;
 use crate::pki::saved;
 use crate::secret_keys;
 use client::exit_code::INTERRUPTED;
@@ -69,6 +70,7 @@ async fn prepare(request: &Request) -> Result<(RestoreOptions, Keys)> {
         keep_running: request.keep_running,
         full_history: request.full_history,
         secrets: keys.secrets.keys.clone(),
+        recovery_key: keys.recovery_key.clone(),
     };
     Ok((options, keys))
 }
@@ -89,6 +91,7 @@ async fn create(
         keys.servers
     };
     let servers = servers::plan(&bundles, data_dir, has_ca)?;
+    data_directory::ignore(data_dir, Role::Server);
     let restored = restore(&archive, data_dir, options).await?;
     let mut answer = json!(restored);
     if let Ca::Decrypted(authority) = &ca {

@@ -19,6 +19,8 @@ pub(super) struct Keys {
     pub ca: Ca,
     /// Empty without the recovery key.
     pub servers: Vec<Bundle>,
+    /// The id of the recovery key, if it was given.
+    pub recovery_key: Option<String>,
 }
 
 impl Request {
@@ -51,6 +53,7 @@ impl Request {
             secrets,
             ca,
             servers: opened.servers,
+            recovery_key: opened.key_id,
         })
     }
 }

@@ -1,10 +1,13 @@
 //! A server's name, address and id when it is started with `--init` or `--join`: remembered, newly founded, or granted by the cluster.
 
 use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
 use std::time::Duration;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
+use apiserver::secrets::KeyFile;
+use client::output::shell_quote;
 use security::authority;
 use security::authority::check::Usage;
 
@@ -40,15 +43,14 @@ pub async fn check_virtual_ip_is_free(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// Whether this start creates a cluster, other than from a backup or an import.
-fn creates_empty_cluster(args: &Args) -> bool {
-    let has = |file| args.data_dir.join(file).exists();
-    args.join.is_empty() && !has(RAFT_IDENTITY) && !has(RESTORE_MARKER)
+/// Whether a server that does not join creates an empty cluster here.
+fn has_no_cluster(data_dir: &Path) -> bool {
+    !data_dir.join(RAFT_IDENTITY).exists() && !data_dir.join(RESTORE_MARKER).exists()
 }
 
 /// The Service range cannot be changed later, so this is checked before anything is written.
 pub async fn check_default_ranges(args: &Args) -> Result<()> {
-    if !creates_empty_cluster(args) {
+    if !args.join.is_empty() || !has_no_cluster(&args.data_dir) {
         return Ok(());
     }
 
@@ -58,6 +60,21 @@ pub async fn check_default_ranges(args: &Args) -> Result<()> {
         Some(conflict) => bail!("{conflict}: {}", conflict.remedy()),
         None => Ok(()),
     }
+}
+
+/// A cluster that starts without a key stores its Secrets in clear, and no later key reaches those versions. `--init` has made one.
+pub fn require_secrets_key(config: &server::Config) -> Result<()> {
+    let is_new = config.joined.is_none() && has_no_cluster(&config.data_dir);
+    if !is_new || config.security.encryption.has_key() {
+        return Ok(());
+    }
+
+    let file = config.ca.with_file_name(KeyFile::NAME);
+    bail!(
+        "a new cluster needs a key for its Secrets. Run 'reckon secrets new-key {}' once, and put that file beside the CA's certificate \
+         on every server; or give --secrets-key-file or --kms-endpoint",
+        shell_quote(&file.to_string_lossy())
+    )
 }
 
 /// For `--init`. Creates the authority unless `pki/` has one.

@@ -15,22 +15,24 @@ const OF_SERVER: &str = "access-unwritten admin.kubeconfig agent-token ballast d
 const OF_AGENT: &str = "agent.lock claims.json cluster-name.json cni containerd containerd.d csi.json defaults.json devices.json images \
     imported.json kept-logs kubelet logs network-daemon pause.tar pki pods private-images.json registries rejoin seccomp serving.pem session.json set-aside.json setting-up view volumes";
 
+/// The entries that Reckon creates in a data directory.
+pub fn entries(role: Role) -> impl Iterator<Item = &'static str> {
+    match role {
+        Role::Server => OF_SERVER.split_whitespace(),
+        Role::Agent => OF_AGENT.split_whitespace(),
+    }
+}
+
 fn is_own(role: Role, name: &str) -> bool {
-    let known = match role {
-        Role::Server => OF_SERVER,
-        Role::Agent => OF_AGENT,
-    };
     let suffixes = [".removed", atomic_file::TEMPORARY_SUFFIX];
     let name = suffixes
         .iter()
         .fold(name, |name, it| name.trim_end_matches(it));
     let is_id = |id: &str| id.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-    known
-        .split_whitespace()
-        .any(|it| match it.strip_suffix('*') {
-            Some(prefix) => name.strip_prefix(prefix).is_some_and(is_id),
-            None => it == name,
-        })
+    entries(role).any(|it| match it.strip_suffix('*') {
+        Some(prefix) => name.strip_prefix(prefix).is_some_and(is_id),
+        None => it == name,
+    })
 }
 
 /// Returns a line for each thing that stays.
@@ -38,9 +40,10 @@ pub fn delete(part: &Part) -> Result<Vec<String>> {
     let shown = part.data_dir.display();
     let directory = part.data_dir.canonicalize();
     let directory = directory.with_context(|| format!("failed to read {shown}"))?;
-    let (mut own, other): (Vec<_>, Vec<_>) = tree::names(&directory)
-        .into_iter()
-        .partition(|name| is_own(part.role, name));
+    let (mut own, other): (Vec<_>, Vec<_>) =
+        tree::names(&directory).into_iter().partition(|name| {
+            is_own(part.role, name) || private_files::is_marker(&directory.join(name))
+        });
     let is_inside =
         |file: &std::path::Path| own.iter().any(|it| file.starts_with(directory.join(it)));
     if let Some(process) = process_with_open(is_inside) {

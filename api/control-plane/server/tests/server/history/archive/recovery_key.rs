@@ -1,5 +1,6 @@
 //! The recovery key on whole servers: what it opens, what its replacement closes, damaged backups, and the status.
 
+mod custody;
 mod kept_keys;
 
 use super::merge::{Unstored, with_unstored_writes};

@@ -70,6 +70,7 @@ impl Bundle {
         self.file
             .persist_noclobber(&self.path)
             .with_context(failed)?;
+        private_files::ignore_file(&self.path);
         Ok(missing)
     }
 }
