@@ -10,7 +10,7 @@ use crate::objects::{AUTOSCALED, DEFINITIONS, WIDGETS};
 use apiserver::secrets::Secrets;
 use archive::secret_keys::SecretKeys;
 use archive::{Archive, StoreSource, merge, write};
-use eventstore::{Key, LEASES, Object};
+use eventstore::{Key, LEASES, Object, View};
 use eventstore_disk::{Store, StoreConfig};
 use recovery::new_cluster::{Notes, RestoreOptions, RestoreSeams, Restored, restore_in};
 use serde_json::{Value, json};
@@ -123,7 +123,7 @@ pub async fn check_archive_restore(
 }
 
 /// Checks that the restored cluster has no Nodes and no pods of controllers, and that its other running pods are unbound. Every other object
-/// must be exactly as it was, unless the restore has named it.
+/// must be exactly as it was, unless the restore has named it. A revoked account differs only in its uid and creation time.
 fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Result<(), Violation> {
     let (before, now) = (store.view(), restored.view());
     for object in now.objects().filter(|object| !object.key.hidden()) {
@@ -135,6 +135,8 @@ fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Resul
             .not_rolled_back
             .iter()
             .any(|note| note.object == key.to_string());
+        let mut revoked = notes.revoked_tokens.iter();
+        let is_revoked = revoked.any(|note| note.object == key.to_string());
         // The caller compares the data of Secrets, which may have been sealed since.
         let may_differ = runs || is_retained || is_named || key.resource == "secrets";
         let problem = match store.object_at(key, at).map_err(violated)? {
@@ -143,6 +145,13 @@ fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Resul
             _ if runs && value["spec"].get("nodeName").is_some() => "is bound",
             None if is_named && before.get(key).is_some() => continue,
             None => "did not exist at the restored revision",
+            // The tokens of an account that a client has deleted stay invalid.
+            Some(then) if is_revoked && is_deleted_account(&then, &before) => {
+                if then.uid() != object.uid() && then.body() == object.body() {
+                    continue;
+                }
+                "is not its past version under a new uid"
+            }
             Some(then) if then.at_revision(object.revision()).stamps != object.stamps => {
                 "has another uid or timestamp"
             }
@@ -160,6 +169,12 @@ fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Resul
         return Err(violated(format!("{key} {problem}: {value}")));
     }
     Ok(())
+}
+
+fn is_deleted_account(then: &Object, end: &View) -> bool {
+    let last = end.get(&then.key);
+    then.key.resource == "serviceaccounts"
+        && last.is_none_or(|last| last.uid() != then.uid() || last.is_terminating())
 }
 
 /// The desired state of all objects at a revision.

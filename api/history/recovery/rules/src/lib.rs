@@ -8,6 +8,7 @@ mod finished_work;
 mod hidden;
 mod locks;
 mod managers;
+mod revoked;
 mod running;
 pub mod timers;
 mod volume_data;
@@ -21,7 +22,9 @@ use past::owners::controller;
 use past::{Cut, Reader};
 use restore_rules::credentials;
 use restore_rules::live_state::LiveState;
+pub use restore_rules::revoked::OpenSecret;
 use restore_rules::verdict::render::unknown_live_kind;
+pub use revoked::RevokedBinding;
 use serde::Serialize;
 use serde_json::Value;
 use std::sync::Arc;
@@ -46,7 +49,13 @@ pub struct Notes {
     /// The Secrets that cannot be decrypted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_secrets: Vec<String>,
-    /// The credentials that were deleted or replaced after the moment, and are valid again.
+    /// The tokens that a person revoked after the moment, and which stay invalid.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revoked_tokens: Vec<Note<String>>,
+    /// The bindings that a person revoked after the moment, and which return.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revoked_bindings: Vec<RevokedBinding>,
+    /// The other credentials that were deleted or replaced after the moment. They are valid again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub credentials: Vec<Note>,
     /// The objects that follow the end of the backup, in whole or in part.
@@ -112,17 +121,21 @@ pub type PastObjects = std::collections::BTreeMap<Key, Arc<Object>>;
 /// Makes the plan's Secrets fit the keys of the given state.
 pub type FitSecrets<'a> = &'a dyn Fn(&mut Plan, &View) -> Result<(), StatusError>;
 
-/// A Secret with its data. None if it cannot be decrypted.
-pub type OpenSecret<'a> = &'a dyn Fn(&Arc<Object>) -> Option<Value>;
+/// What the caller does with the keys of the Secrets.
+#[derive(Clone, Copy)]
+pub struct Secrets<'a> {
+    pub open: OpenSecret<'a>,
+    pub fit: FitSecrets<'a>,
+}
 
 /// Which pods of controllers the new cluster has.
 #[derive(Clone, Copy)]
-pub enum Pods<'a> {
+pub enum Pods {
     /// It has no Nodes either.
     None,
     OfMoment,
     /// Those that are ready at the end of the backup, where that is possible.
-    Running(OpenSecret<'a>),
+    Running,
 }
 
 pub struct Plan<'a> {
@@ -140,7 +153,7 @@ pub fn from_backup(
     then: PastObjects,
     latest: &View,
     pods: Pods,
-    secrets: FitSecrets,
+    secrets: Secrets,
 ) -> Result<(Vec<Step>, Notes), StatusError> {
     let end = reader.view();
     let mut plan = Plan::new(then, &end);
@@ -157,7 +170,7 @@ pub fn from_own_past(
     reader: &Reader,
     at: u64,
     then: PastObjects,
-    secrets: FitSecrets,
+    secrets: Secrets,
 ) -> Result<(Vec<Step>, Notes), StatusError> {
     let end = reader.view();
     let mut plan = Plan::new(then, &end);
@@ -211,7 +224,7 @@ impl<'a> Plan<'a> {
         at: u64,
         latest: &View,
         pods: Pods,
-        secrets: FitSecrets,
+        secrets: Secrets,
     ) -> Result<(), StatusError> {
         // Nobody can correct an invalid table in a backup.
         let catalog = restore_rules::definitions::of_objects(
@@ -226,8 +239,17 @@ impl<'a> Plan<'a> {
             .iter()
             .map(|it| format!("{}: {}", it.source, unknown_live_kind(&it.entry, &it.word)));
         self.notes.ignored.extend(unknown);
+
+        let later = revoked::Later {
+            reader,
+            catalog: &catalog,
+            table: &table,
+            at,
+            open: secrets.open,
+        };
+        revoked::keep(self, &later)?;
         finished_work::keep(self, reader, at)?;
-        running::plan(self, pods)?;
+        running::plan(self, pods, secrets.open)?;
         locks::keep(self, reader, &table, at)?;
         disks::keep(self, reader)?;
         attachments::keep(self)?;
@@ -238,7 +260,7 @@ impl<'a> Plan<'a> {
                 self.notes.partly_read.push(key.to_string());
             }
         }
-        secrets(self, latest)
+        (secrets.fit)(self, latest)
     }
 
     fn finish(mut self) -> Result<(Vec<Step>, Notes), StatusError> {
@@ -263,6 +285,13 @@ impl<'a> Plan<'a> {
                 steps.push(Step::Put(object.clone()));
             }
         }
+
+        let Notes {
+            credentials,
+            revoked_tokens,
+            ..
+        } = &mut self.notes;
+        credentials.retain(|it| revoked_tokens.iter().all(|token| token.object != it.object));
         Ok((steps, self.notes))
     }
 

@@ -10,7 +10,7 @@ use eventstore::Change;
 use eventstore::{Object, View};
 use eventstore_disk::Store;
 pub use recovery_rules::{Note, Notes, Step, never_goes_back, timers};
-use recovery_rules::{PastObjects, Plan, Pods};
+use recovery_rules::{PastObjects, Plan, Pods, Secrets};
 use std::sync::Arc;
 use types::error::StatusError;
 
@@ -21,13 +21,13 @@ pub(super) fn from_backup(
     latest: &View,
     asked: &RestoreOptions,
 ) -> Result<(Vec<Step>, Notes), ArchiveError> {
-    let secrets = |plan: &mut Plan, end: &View| make_readable(plan, end, &asked.secrets);
+    let fit = |plan: &mut Plan, end: &View| make_readable(plan, end, &asked.secrets);
     let keys = asked.secrets.secrets(latest);
     let open = |secret: &Arc<Object>| Some(keys.open(secret).ok()?.to_value());
     let pods = match (asked.keep_workloads, asked.keep_running) {
         (false, _) => Pods::None,
         (true, false) => Pods::OfMoment,
-        (true, true) => Pods::Running(&open),
+        (true, true) => Pods::Running,
     };
     recovery_rules::from_backup(
         &stored_history::unrestricted(store),
@@ -35,7 +35,10 @@ pub(super) fn from_backup(
         then,
         latest,
         pods,
-        &secrets,
+        Secrets {
+            open: &open,
+            fit: &fit,
+        },
     )
     .map_err(|error| failed(error.message))
 }
@@ -45,12 +48,17 @@ pub(super) fn from_own_past(
     at: u64,
     keys: &SecretKeys,
 ) -> Result<(Vec<Step>, Notes), ArchiveError> {
-    let secrets = |plan: &mut Plan, end: &View| make_readable(plan, end, keys);
+    let fit = |plan: &mut Plan, end: &View| make_readable(plan, end, keys);
+    let secrets = keys.secrets(&store.view());
+    let open = |secret: &Arc<Object>| Some(secrets.open(secret).ok()?.to_value());
     recovery_rules::from_own_past(
         &stored_history::unrestricted(store),
         at,
         super::past::as_of(store, at)?,
-        &secrets,
+        Secrets {
+            open: &open,
+            fit: &fit,
+        },
     )
     .map_err(|error| failed(error.message))
 }

@@ -1,4 +1,4 @@
-//! The objects that authenticate somebody to the cluster. Deleting one revokes it, so a restore says when it brings one back.
+//! The objects that authenticate somebody to the cluster. Deleting one revokes it.
 
 use eventstore::Key;
 use serde_json::Value;

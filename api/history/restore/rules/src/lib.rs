@@ -22,6 +22,8 @@ mod pods;
 mod programs;
 pub mod reason;
 mod related;
+pub mod revocation;
+pub mod revoked;
 mod run;
 pub mod scope;
 pub mod select;
@@ -35,4 +37,5 @@ pub mod writes;
 
 pub use caller::Caller;
 pub use goal::Goal;
+pub use programs::Programs;
 pub use run::Run;

@@ -7,6 +7,7 @@ use protocol::FieldChange;
 
 use crate::hold::Hold;
 use crate::reason::{Class, Deletion, Reason, Stance};
+use crate::revocation::Question;
 use crate::take_back::ManagerName;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +24,8 @@ pub enum Ask {
     Object(Key, Obstacle),
     /// Whether to bring back claims or namespaces that this manager would delete again.
     Manager(ManagerName),
+    /// Whether to give back all that this person revoked.
+    Revoker(Text),
 }
 
 /// Why an object does not get its earlier version without a question.
@@ -35,6 +38,7 @@ pub enum Obstacle {
     /// It is a claim that was made again on another volume.
     OtherVolume,
     LiveState,
+    Revoked,
 }
 
 /// What the one command that brings back the rest adds to the request.
@@ -80,6 +84,11 @@ impl Note {
             Reason::TakenBack { take_back, .. } => Some(Ask::Manager(take_back.manager.clone())),
             Reason::ClaimRemade(_) => about_object(Obstacle::OtherVolume),
             Reason::LiveState { .. } => about_object(Obstacle::LiveState),
+            Reason::Revoked {
+                revocation,
+                question: Question::AboutPerson,
+            } => revocation.user().cloned().map(Ask::Revoker),
+            Reason::Revoked { .. } => about_object(Obstacle::Revoked),
             _ => None,
         }
     }

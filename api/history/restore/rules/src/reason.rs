@@ -5,6 +5,7 @@ use gitops::Pause;
 use past::stale::{Command, Gap, NoRollout};
 
 use crate::hold::Hold;
+use crate::revocation::{Question, Revocation};
 use crate::take_back::TakeBack;
 
 /// What a reason means for its object, and in which of a result's lists it goes.
@@ -148,6 +149,10 @@ pub enum Reason {
         why: LiveState,
         is_chosen: bool,
     },
+    Revoked {
+        revocation: Box<Revocation>,
+        question: Question,
+    },
 
     // It is written, and not back.
     OtherClaims {
@@ -256,6 +261,12 @@ impl Reason {
             | Self::TooManySwaps => Class::Waiting,
             Self::Terminating(_) | Self::StillTerminating { .. } => Class::Terminating,
             Self::Held(_) => Class::Held,
+
+            Self::Revoked {
+                question: Question::Answered,
+                ..
+            } => Class::Chosen,
+            Self::Revoked { .. } => Class::Asked,
 
             Self::Harm {
                 stance: Stance::Accepted,
@@ -580,7 +591,6 @@ pub enum Notice {
         pods: Vec<Key>,
     },
     TokenStaysInvalid,
-    CredentialValidAgain(&'static str),
     /// Its manager does not want the restored version, and leaves it for now. None: it does not correct such a deviation.
     NotInSource {
         take_back: Box<TakeBack>,

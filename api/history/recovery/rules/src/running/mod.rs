@@ -83,7 +83,7 @@ fn workload_of<'a>(key: &Key, pod: &Value, get: impl Fn(&Key) -> Option<&'a Arc<
         .unwrap_or(owner)
 }
 
-pub(super) fn plan(plan: &mut Plan, pods: Pods) -> Read<()> {
+pub(super) fn plan(plan: &mut Plan, pods: Pods, open: OpenSecret) -> Read<()> {
     if matches!(pods, Pods::None) {
         return Ok(());
     }
@@ -99,7 +99,7 @@ pub(super) fn plan(plan: &mut Plan, pods: Pods) -> Read<()> {
         let mut kept = BTreeSet::new();
         for (key, workload) in workloads(plan, &namespace) {
             let mut obstacle = obstacle(plan, &key);
-            if let (Pods::Running(open), None) = (pods, &obstacle) {
+            if let (Pods::Running, None) = (pods, &obstacle) {
                 obstacle = keep(plan, &key, &workload, open, &mut kept)?;
             }
             removed::note(plan, &key, &workload);

@@ -1,8 +1,10 @@
 //! The second stage: adjusts the selected state, so that it has what must stay: newer objects whose deletion cannot be taken back
-//! (`newer`), and the changes of programs (`programs`). It also adds the volumes of returning claims, or their `snapshots`.
+//! (`newer`), the changes of programs (`programs`), and what people have `revoked`. It also adds the volumes of returning claims, or
+//! their `snapshots`.
 
 mod newer;
 mod programs;
+mod revoked;
 mod snapshots;
 
 use std::collections::BTreeSet;
@@ -86,6 +88,7 @@ impl Adjustments {
         if inputs.request.undo.is_none() && !inputs.answers.reverts_all_live_state {
             programs::keep(inputs, &selection.cleanup, &pairs, &mut target)?;
         }
+        revoked::keep(inputs, &pairs, &mut target)?;
         newer::keep_dependents(inputs, &pairs, &mut target)?;
         for (key, (was, _)) in pairs.iter().filter(|(key, _)| key.resource == CLAIMS) {
             if let Some(claim) = target.replacements.get(key).unwrap_or(was).clone() {

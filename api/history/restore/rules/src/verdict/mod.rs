@@ -1,8 +1,8 @@
 //! The last stage: says of each selected object whether it is back.
 //!
 //! A verdict starts as unchecked. Only `compare`, the final comparison with the cluster, makes it back. `recheck` looks for what an
-//! operator has deleted again, `render` makes the result, `command` and `report` its commands and items, and `managers`
-//! its words about Argo CD and Flux.
+//! operator has deleted again, `render` makes the result, `command` and `report` its commands and items, `managers`
+//! its words about Argo CD and Flux, and `revocations` those about revoked access.
 
 mod command;
 mod compare;
@@ -10,6 +10,7 @@ mod managers;
 mod recheck;
 pub mod render;
 pub mod report;
+pub mod revocations;
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ use eventstore::Key;
 use past::stale::{Command, Gap, NoRollout};
 use protocol::{RestoreNote, RestoreQuestion, RestoreResult, shell_quote};
 
-use super::{Commands, Verdict, Verdicts, managers};
+use super::{Commands, Verdict, Verdicts, managers, revocations};
 use crate::caller::{Caller, SECRET_NEEDS_RIGHT};
 use crate::hold::{Hold, Shutdown};
 use crate::notes::{Ask, Cure, Note, Notes, Obstacle};
@@ -66,7 +66,9 @@ pub(crate) fn result(
     let of_jobs = of_jobs.filter(|note| caller.sees(&note.key));
 
     let mut cures = notes.cures.clone();
+    let revoked = revocations::objects(notes);
     cures.retain(|cure| match cure {
+        Cure::Revert(key) if revoked.contains(key) => false,
         Cure::Revert(key) | Cure::Keep(key) => has_failed && caller.sees(key),
         Cure::RevertConflicts | Cure::Again => has_failed,
     });
@@ -167,6 +169,10 @@ impl<'a> Lists<'a> {
             let objects = self.shown(notes.iter().copied());
             let mut question = match ask {
                 Ask::User(user) => question_about_user(user, objects, commands),
+                Ask::Revoker(user) => RestoreQuestion {
+                    text: format!("Give back all this access, which {user} revoked?"),
+                    ..question_about_user(user, objects, commands)
+                },
                 Ask::Object(key, obstacle) => {
                     question_about_object(key, *obstacle, objects, commands)
                 }
@@ -219,6 +225,9 @@ fn question_about_object(
         Obstacle::LiveState => format!(
             "Give {key} its earlier version? If it is a lock, that can give a database two primaries."
         ),
+        Obstacle::Revoked => {
+            format!("Give {key} its earlier version? That gives back the revoked access.")
+        }
         Obstacle::OtherVolume => format!(
             "Stop the pods of the claim {claim}, and give it its earlier volume? The newer volume is kept, but what was written to it is no longer served."
         ),
@@ -320,6 +329,7 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         Reason::Harm { victim, fault, .. } => harm(victim.as_ref(), fault),
         Reason::ProgramChange { user, did: it, .. } => format!("{user} {}", did(it)),
         Reason::LiveState { why, .. } => live_state(why),
+        Reason::Revoked { revocation, .. } => revocations::sentence(revocation),
 
         Reason::OtherClaims { has, lacks } => {
             format!("it has {has} instead of {lacks} (taken, or out of range)")
@@ -780,7 +790,6 @@ fn notice(notice: &Notice, caller: &dyn Caller) -> String {
         ),
         Notice::TokenStaysInvalid => "its token stays invalid, because its ServiceAccount has a new uid; it gets a new token, which its \
              users need".to_owned(),
-        Notice::CredentialValidAgain(credential) => format!("this {credential} is accepted again; delete it if it was revoked on purpose"),
         Notice::NotInSource { take_back, pause } => managers::not_in_source(take_back, *pause, caller),
         Notice::ManagerAbsent(manager) => managers::absent(manager),
         Notice::ManagerIdle => "it does not sync by itself now, so its objects stay as they are until it does".to_owned(),

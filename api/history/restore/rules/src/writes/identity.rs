@@ -80,7 +80,7 @@ impl Planner<'_> {
     pub(super) fn warn_of_tokens(&mut self, past: &Object, uid: Option<Uuid>) {
         let (key, view) = (&past.key, self.inputs.view);
         if uid == Some(past.uid()) {
-            // Hardly any Secret has tokens. `warn_of_credential` covers those that are made for that.
+            // Hardly any Secret has tokens. `target::revoked` covers those that are made for that.
             if binds_tokens(key) && key.resource != SECRETS {
                 self.notify(key, Notice::TokensValidAgain);
             }
@@ -128,8 +128,6 @@ impl Planner<'_> {
                 .is_none_or(|uid| uid.to_string() != named("uid"))
         {
             self.notify(key, Notice::TokenStaysInvalid);
-        } else {
-            self.notify(key, Notice::CredentialValidAgain(credential));
         }
     }
 }

@@ -22,6 +22,7 @@
 mod cluster;
 mod memory;
 mod requests;
+mod unreadable_revocations;
 
 fn check(name: &str) {
     let path = format!("{}/tests/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
@@ -83,6 +84,8 @@ scripts!(
     live_state,
     programs,
     identity,
+    revoked,
+    recovery_revoked,
     pending_deletions,
     cleanup,
     claims,

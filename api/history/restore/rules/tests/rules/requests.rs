@@ -222,11 +222,14 @@ impl Cluster {
             then,
             &self.history.view(),
             match mode {
-                "running" => recovery::Pods::Running(&open),
+                "running" => recovery::Pods::Running,
                 "without-nodes" => recovery::Pods::None,
                 _ => recovery::Pods::OfMoment,
             },
-            &|_, _| Ok(()),
+            recovery::Secrets {
+                open: &open,
+                fit: &|_, _| Ok(()),
+            },
         )
         .unwrap();
         let steps = steps.iter().map(|step| match step {

@@ -1,5 +1,6 @@
 //! Describes a new cluster to the operator.
 
+use client::output::escape;
 use recovery::new_cluster::handover::warnings::some_of;
 use recovery::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
 
@@ -54,7 +55,7 @@ pub fn exceptions(notes: &Notes) -> String {
     let pruned =
         "These resources are left out, because their history was pruned before it was backed up";
     let kept = "These objects follow the end of the backup, in whole or in part";
-    let revived = "Warning: these credentials were deleted or changed after that moment, and are valid again; delete those that were revoked";
+    let revived = "These credentials are valid again, because they went with their namespace, release or workload, or a program removed them";
     let disks = "Warning: these disks and snapshots changed after that moment, and their data is not rolled back";
     let ignored = "Warning: only the built-in declarations of live state were used";
     let partly_read = "Warning: these objects changed so often after that moment that only their newest changes were examined; check them";
@@ -89,8 +90,25 @@ pub fn exceptions(notes: &Notes) -> String {
         .to_owned(),
         managers(notes),
         list(revived, &notes.credentials, usize::MAX),
+        revocations(notes),
     ]
     .concat()
+}
+
+/// The names of users, subjects and bindings may have any characters.
+fn revocations(notes: &Notes) -> String {
+    let tokens = Vec::from_iter(notes.revoked_tokens.iter().map(|it| Note {
+        object: it.object.clone(),
+        what: escape(&it.what),
+    }));
+    let bindings = Vec::from_iter(notes.revoked_bindings.iter().map(|it| Note {
+        object: escape(&it.object),
+        what: format!("{}\n    {}", escape(&it.what), it.command),
+    }));
+
+    let invalid = "These tokens were revoked after that moment, and stay invalid";
+    let back = "Warning: these bindings were revoked after that moment, and are back; once the cluster runs, remove them again";
+    list(invalid, &tokens, usize::MAX) + &list(back, &bindings, usize::MAX)
 }
 
 fn managers(notes: &Notes) -> String {
@@ -101,7 +119,7 @@ fn managers(notes: &Notes) -> String {
     // Anybody who can edit a manager chooses the texts of its sources.
     let lines = Vec::from_iter(notes.managers.iter().map(|it| Note {
         object: it.object.clone(),
-        what: client::output::escape(&it.what),
+        what: escape(&it.what),
     }));
     let heading = "Warning: these managers would move the cluster forward again, to what their sources have now";
     list(heading, &lines, MAX_NAMED) + HOLD_MANAGERS

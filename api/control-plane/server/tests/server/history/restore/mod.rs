@@ -13,6 +13,7 @@ mod properties;
 mod reallocate;
 mod replace;
 mod revisions;
+mod revoked;
 mod rollout_history;
 mod scope;
 mod several_events;

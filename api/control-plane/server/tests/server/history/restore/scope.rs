@@ -132,7 +132,7 @@ async fn a_class_returns_and_a_grant_is_only_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn credentials_that_return_and_remaining_differences_are_named() {
+async fn a_revoked_token_and_remaining_differences_are_named() {
     let server = server().await;
     furnished(&server, "default").await;
     put(
@@ -165,9 +165,9 @@ async fn credentials_that_return_and_remaining_differences_are_named() {
     let done = restore(&server, with(&request, "runFinalizers", json!(true))).await;
     assert_eq!(done["exitCode"], 1);
     assert!(
-        done["warnings"]
+        done["questions"]
             .to_string()
-            .contains("this bootstrap token is accepted again"),
+            .contains("revoked this bootstrap token"),
         "{done}"
     );
     let label = format!(

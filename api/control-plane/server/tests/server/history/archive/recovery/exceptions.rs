@@ -439,6 +439,44 @@ async fn credentials_that_come_back_are_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn tokens_that_a_person_revoked_stay_invalid() {
+    let mut old = History::new(5);
+    for name in ["secrets a/deleted", "secrets a/rotated"] {
+        old.put(name, json!({"type": "bootstrap.kubernetes.io/token"}));
+    }
+    let binding = "rbac.authorization.k8s.io/rolebindings a/leaver";
+    for name in ["secrets a/opaque", "serviceaccounts a/ci", binding] {
+        old.put(name, json!({}));
+    }
+    let moment = old.view();
+
+    old.user = "ann";
+    for name in [
+        "secrets a/deleted",
+        "secrets a/opaque",
+        "serviceaccounts a/ci",
+        binding,
+    ] {
+        old.remove(name);
+    }
+    old.set("secrets a/rotated", "data.token-secret", json!("bmV3"));
+    old.put("serviceaccounts a/ci", json!({}));
+
+    let rows = vec![
+        ("secrets a/deleted", Absent),
+        ("secrets a/rotated", AsAtTheEnd),
+        ("serviceaccounts a/ci", AsAtTheEnd),
+    ];
+    let told = check(&old, &moment, true, rows).await;
+    assert_eq!(told["revokedTokens"].as_array().unwrap().len(), 3, "{told}");
+    assert_eq!(told["credentials"], Value::Null);
+    assert_eq!(
+        told["revokedBindings"][0]["command"],
+        "kubectl delete -n a rolebinding/leaver"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_secret_from_before_encryption_is_sealed() {
     let (mut old, name) = (History::new(5), "secrets a/s");
     old.put(name, json!({"data": {"word": "aHVzaA=="}}));
