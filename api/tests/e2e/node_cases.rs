@@ -21,6 +21,8 @@ cases! {
     #[ignore = "long"] full_recovery_waits_for_the_database_on_a_host_path,
     #[ignore = "long"] full_saved_view_restarts_a_crashed_container,
     #[ignore = "long"] full_undo_waits_for_the_deleted_database,
+    #[ignore = "long"] full_undo_takes_back_recreate,
+    #[ignore = "long"] full_restore_waits_under_a_shared_claim,
     #[ignore = "long"] full_dead_node_holds_no_pod_after_a_recovery,
     #[ignore = "long"] full_silent_node_holds_a_pod_for_the_node_grace,
     #[ignore = "long"] full_printed_command_ends_the_wait_for_a_hung_runtime,

@@ -2,6 +2,7 @@
 
 import json
 
+from outages.application import Json, export
 from outages.machines import until
 
 from . import database
@@ -16,10 +17,10 @@ def last_change(cluster: SmallCluster, target: str) -> int:
     return max(int(it["revision"]) for it in history["items"])
 
 
-def delete_and_bring_back(cluster: SmallCluster, remedy: str) -> None:
-    """In `remedy`, {deletion} stands for the revision of the Deployment's deletion."""
+def delete_and_bring_back(cluster: SmallCluster, remedy: str, *storage: Json) -> None:
+    """In `remedy`, {deletion} stands for the revision of the Deployment's deletion. `storage` has the claim `data`."""
     client_node, node = cluster.nodes
-    cluster.apply(claim("data"))
+    cluster.apply(*storage)
     db = Database(cluster, database.deployment(node, claim_volume("data")), client_node)
     old_pod = cluster.wait_for_pod(database.NAME)
 
@@ -35,12 +36,44 @@ def delete_and_bring_back(cluster: SmallCluster, remedy: str) -> None:
 
 @case
 def restore_waits_for_the_deleted_database(cluster: SmallCluster) -> None:
-    delete_and_bring_back(cluster, f"reckon restore deployment/{database.NAME} --before {{deletion}} --yes")
+    delete_and_bring_back(cluster, f"reckon restore deployment/{database.NAME} --before {{deletion}} --yes", claim("data"))
 
 
 @case
 def undo_waits_for_the_deleted_database(cluster: SmallCluster) -> None:
-    delete_and_bring_back(cluster, "reckon undo {deletion} --yes")
+    delete_and_bring_back(cluster, "reckon undo {deletion} --yes", claim("data"))
+
+
+@case
+def restore_waits_under_a_shared_claim(cluster: SmallCluster) -> None:
+    """The only replica has a ReadWriteMany claim, as is usual on NFS."""
+    mode = "ReadWriteMany"
+    storage = export(cluster.folder, mode), claim("data", mode, storageClassName="export")
+    delete_and_bring_back(cluster, f"reckon restore deployment/{database.NAME} --before {{deletion}} --yes", *storage)
+
+
+@case
+def undo_takes_back_recreate(cluster: SmallCluster) -> None:
+    """One release brings the strategy Recreate and a wrong template. Its undo takes back both."""
+    client_node, node = cluster.nodes
+    target = f"deployment/{database.NAME}"
+    manifest = database.deployment(node, claim_volume("data"))
+    del manifest["spec"]["strategy"]
+    cluster.apply(claim("data"))
+    db = Database(cluster, manifest, client_node)
+    first_pod = cluster.wait_for_pod(database.NAME)
+
+    moment = cluster.revision()
+    cluster.patch(target, {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}, "template": {"spec": {"hostname": "wrong"}}}})
+    wrong_pod = cluster.wait_for_pod(database.NAME, other_than=first_pod)
+    db.clients.wait_until_served()
+    print(cluster.run_once(f"reckon undo {target} --since {moment + 1} --yes"))
+
+    pod = cluster.wait_for_pod(database.NAME, other_than=wrong_pod)
+    expect("hostname" not in pod["spec"], "the template is not back")
+    strategy = json.loads(cluster.kubectl(f"get {target} -o json"))["spec"]["strategy"]["type"]
+    expect(strategy == "RollingUpdate", f"the strategy is {strategy}")
+    db.expect_back_and_whole()
 
 
 @case

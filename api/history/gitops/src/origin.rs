@@ -90,7 +90,7 @@ impl Sync {
                 sync.start = older.revision;
             } else {
                 if period == Period::ThisSync {
-                    sync.set_previous(versions, &older);
+                    sync.set_previous(versions, &older)?;
                 }
                 sync.take_in(change, &older, &newer);
                 period = match (period, older.is_syncing()) {
@@ -139,10 +139,10 @@ impl Sync {
     }
 
     /// `before` is the manager just before the sync began.
-    fn set_previous(&mut self, versions: &Versions, before: &Manager) {
-        let synced = before
-            .adapter
-            .synced(before, &versions.lookup(before.revision));
+    fn set_previous(&mut self, versions: &Versions, before: &Manager) -> Read<()> {
+        let synced = versions.with_lookup(before.revision, |lookup| {
+            before.adapter.synced(before, lookup)
+        })?;
         for source in &mut self.sources {
             let is_alike =
                 |it: &&Source| it.kind == source.kind && it.repository == source.repository;
@@ -153,6 +153,7 @@ impl Sync {
             let earlier = same.or_else(|| synced.iter().find(is_alike));
             source.previous = earlier.map(|it| it.revision.clone());
         }
+        Ok(())
     }
 
     fn take_in(&mut self, change: Version, older: &Manager, newer: &Manager) {
@@ -183,7 +184,7 @@ enum Period {
 fn attempted(versions: &Versions, manager: &Arc<Manager>) -> Read<Vec<Source>> {
     let mut current = manager.clone();
     for _ in 0..MAX_VERSIONS {
-        let sources = current.attempted(&versions.lookup(current.revision));
+        let sources = versions.with_lookup(current.revision, |lookup| current.attempted(lookup))?;
         let is_known = !sources.is_empty() && sources.iter().all(Source::is_resolved);
         if is_known || !current.is_syncing() {
             return Ok(sources);

@@ -1,13 +1,13 @@
 //! Reads the versions of managers, and keeps the parsed ones, because the writes of one sync all need the same few.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eventstore::{Actor, Key};
 use past::{Read, Reader, Version};
-use serde_json::Value;
 
+use crate::adapter::Lookup;
 use crate::manager::Manager;
 
 /// The cache starts again when it has this many versions.
@@ -103,9 +103,17 @@ impl Versions {
         Ok(next.filter(|it| it.uid() == manager.uid()))
     }
 
-    /// Another object at a revision. One that cannot be read counts as absent, and its facts as unknown.
-    pub fn lookup(&self, revision: u64) -> impl Fn(&Key) -> Option<Value> {
-        move |key| Some(self.reader.object(key, revision).ok()??.to_value())
+    /// Lets an adapter look up other objects at a revision. One whose history was pruned counts as absent, and a failed read is an error.
+    pub fn with_lookup<T>(&self, revision: u64, ask: impl FnOnce(Lookup) -> T) -> Read<T> {
+        let failure = OnceCell::new();
+        let answer = ask(&|key: &Key| match self.reader.object(key, revision) {
+            Ok(object) => object.map(|it| it.to_value()),
+            Err(error) => {
+                failure.get_or_init(|| error);
+                None
+            }
+        });
+        failure.into_inner().map_or(Ok(answer), Err)
     }
 }
 

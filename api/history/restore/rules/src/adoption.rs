@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use eventstore::{Key, Text};
 use kinds::restore::Dependents;
-use past::Read;
 use past::owners::controller;
+use past::{Read, retained};
 use serde_json::{Value, json};
 use types::json::text;
 use types::selector::LabelSelector;
@@ -40,7 +40,9 @@ fn selectors(inputs: &Inputs, orphan: &Key) -> Read<Vec<LabelSelector>> {
             continue;
         }
 
-        let mut workloads = list(inputs.past, &kind.resource(), Some(&orphan.namespace))?;
+        // A workload whose history was pruned is not restored.
+        let workloads = list(inputs.past, &kind.resource(), Some(&orphan.namespace));
+        let mut workloads = retained(workloads)?.unwrap_or_default();
         workloads.retain(|it| !it.is_terminating() && inputs.scope.covers(&it.key));
         selectors.extend(
             workloads

@@ -1,4 +1,4 @@
-//! Why a returning workload is not written yet: a pod of its predecessor may still write to its storage.
+//! Why a workload is not written yet: another pod may still write to its storage.
 
 use eventstore::{Key, Time};
 use types::pod::storage::Storage;
@@ -10,15 +10,25 @@ pub const MAX_HOLD_S: u64 = 120;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Hold {
     pub workload: Key,
+    /// With [`Shutdown::NotScaledDown`], the ReplicaSet that may start it.
     pub pod: Key,
     pub node: Key,
     pub storage: Storage,
     pub shutdown: Shutdown,
 }
 
+/// A pod that nothing stops, and beside which a workload would start one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SecondWriter {
+    pub pod: Key,
+    pub storage: Storage,
+}
+
 /// How far the deletion of a pod has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Shutdown {
+    /// It has no node yet, or does not exist, and its ReplicaSet is about to be scaled down.
+    NotScaledDown,
     /// The garbage collector or its controller is about to delete it.
     NotBegun,
     UnderWay {
@@ -33,7 +43,7 @@ impl Hold {
     /// Whether the pod can be expected to stop without the user's help.
     pub fn is_worth_waiting(&self) -> bool {
         match self.shutdown {
-            Shutdown::NotBegun | Shutdown::UnderWay { .. } => true,
+            Shutdown::NotScaledDown | Shutdown::NotBegun | Shutdown::UnderWay { .. } => true,
             Shutdown::Overdue | Shutdown::NodeLost => false,
         }
     }

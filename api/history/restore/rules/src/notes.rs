@@ -79,8 +79,12 @@ impl Note {
             | Reason::Harm {
                 stance: Stance::OfConflict,
                 ..
+            }
+            | Reason::SecondWriter {
+                stance: Stance::OfConflict,
+                ..
             } => about_object(Obstacle::Conflict),
-            Reason::Harm { .. } => about_object(Obstacle::Harm),
+            Reason::Harm { .. } | Reason::SecondWriter { .. } => about_object(Obstacle::Harm),
             Reason::TakenBack { take_back, .. } => Some(Ask::Manager(take_back.manager.clone())),
             Reason::ClaimRemade(_) => about_object(Obstacle::OtherVolume),
             Reason::LiveState { .. } => about_object(Obstacle::LiveState),
@@ -157,6 +161,13 @@ impl Notes {
     pub fn open_conflicts(&self) -> BTreeSet<Key> {
         let open = self.iter().filter(|note| note.is_open_conflict());
         open.map(|note| note.key.clone()).collect()
+    }
+
+    /// The workloads that are not written until the user accepts a second writer.
+    pub fn open_second_writers(&self) -> BTreeSet<Key> {
+        let asked = self.of(&[Class::Asked]);
+        let asked = asked.filter(|note| matches!(note.reason, Reason::SecondWriter { .. }));
+        asked.map(|note| note.key.clone()).collect()
     }
 
     /// The returning workloads that are not written, because a pod of their predecessor may still write to their storage.

@@ -4,7 +4,7 @@ use eventstore::{Key, Text, Time};
 use gitops::Pause;
 use past::stale::{Command, Gap, NoRollout};
 
-use crate::hold::Hold;
+use crate::hold::{Hold, SecondWriter};
 use crate::revocation::{Question, Revocation};
 use crate::take_back::TakeBack;
 
@@ -135,6 +135,10 @@ pub enum Reason {
         fault: String,
         stance: Stance,
     },
+    SecondWriter {
+        beside: Box<SecondWriter>,
+        stance: Stance,
+    },
     /// The claim is outside the scope, and the question is about it.
     NeedsClaim {
         claim: Key,
@@ -261,6 +265,11 @@ impl Reason {
             | Self::TooManySwaps => Class::Waiting,
             Self::Terminating(_) | Self::StillTerminating { .. } => Class::Terminating,
             Self::Held(_) => Class::Held,
+            Self::SecondWriter {
+                stance: Stance::Accepted,
+                ..
+            } => Class::Notice,
+            Self::SecondWriter { .. } => Class::Asked,
 
             Self::Revoked {
                 question: Question::Answered,
@@ -443,7 +452,7 @@ pub struct FieldValues {
     pub now: Option<String>,
 }
 
-/// What follows from harm that the sandbox has found.
+/// What follows from a second writer, or from harm that the sandbox has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stance {
     Asked,
@@ -507,6 +516,8 @@ pub enum NotReplaced {
     NotServed,
     Refused(String),
     JustRestarted,
+    /// A rollout would start a second writer, and the restore cannot delete this ReplicaSet instead.
+    SetNotDeleted(Box<Key>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -137,7 +137,7 @@ impl Run {
     }
 
     /// Harm stops the run, unless the request reverts the object behind it by name.
-    fn add_harm(&mut self, harm: Harm) {
+    pub fn add_harm(&mut self, harm: Harm) {
         if self.answers.reverts(&harm.culprit) {
             self.notes.extend([harm_note(&harm, Stance::Accepted)]);
             return;
@@ -150,6 +150,21 @@ impl Run {
     /// Shows, in the question about a conflict, what the earlier version would break.
     pub fn add_harm_of_conflict(&mut self, harm: &Harm) {
         self.harm.extend([harm_note(harm, Stance::OfConflict)]);
+    }
+
+    /// The same for the second writers that `answered`, a rehearsal which reverts these conflicts, has accepted.
+    pub fn add_second_writers_of_conflicts(&mut self, answered: &Self, conflicts: &BTreeSet<Key>) {
+        for note in answered.notes.iter() {
+            if let Reason::SecondWriter { beside, .. } = &note.reason
+                && conflicts.contains(&note.key)
+            {
+                let reason = Reason::SecondWriter {
+                    beside: beside.clone(),
+                    stance: Stance::OfConflict,
+                };
+                self.harm.add(&note.key, reason);
+            }
+        }
     }
 
     pub fn has_reached_pods(&self) -> bool {

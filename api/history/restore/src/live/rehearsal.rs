@@ -21,7 +21,7 @@ impl Restore {
         let last = rehearsal.plan_and_apply().await?;
         let found = rehearsal.find_harm(&last).await;
         self.rights = rehearsal.rights;
-        self.try_conflicts(&last).await;
+        self.try_answers(&last).await?;
         match found {
             Ok(found) => self.run.add_findings(found),
             Err(why) => return Ok(Some(why)),
@@ -29,27 +29,33 @@ impl Restore {
         Ok(None)
     }
 
-    /// One answer accepts both an object's conflict and its harm, so the question about a conflict must show that harm.
-    async fn try_conflicts(&mut self, last: &Notes) {
+    /// One answer accepts an object's conflict, its second writer and its harm, so a question about one must show the others.
+    async fn try_answers(&mut self, last: &Notes) -> Result<(), StatusError> {
         let conflicts = last.open_conflicts();
-        if conflicts.is_empty() {
-            return;
+        let asked = &conflicts | &last.open_second_writers();
+        if asked.is_empty() {
+            return Ok(());
         }
-        // The request that gives the answer reports an error in its own rehearsal.
-        let Ok(mut answered) = self
-            .copy_with(self.run.rehearsal_reverting(&conflicts))
-            .await
-        else {
-            return;
+
+        let mut answered = self.copy_with(self.run.rehearsal_reverting(&asked)).await?;
+        let last = match answered.plan_and_apply().await {
+            Ok(last) => last,
+            // A failed read may not fail again, and the answer would then accept what was never shown.
+            Err(error) if error.code >= 500 || error.code == 429 => return Err(error),
+            // The request that gives the answer reports it in its own rehearsal.
+            Err(_) => return Ok(()),
         };
-        let Ok(last) = answered.plan_and_apply().await else {
-            return;
-        };
+
+        self.run
+            .add_second_writers_of_conflicts(&answered.run, &conflicts);
         for harm in answered.find_harm(&last).await.unwrap_or_default().harm {
             if conflicts.contains(&harm.culprit) {
                 self.run.add_harm_of_conflict(&harm);
+            } else if asked.contains(&harm.culprit) {
+                self.run.add_harm(harm);
             }
         }
+        Ok(())
     }
 
     async fn copy_with(&self, run: Run) -> Result<Self, StatusError> {

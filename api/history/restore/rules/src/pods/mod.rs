@@ -11,7 +11,7 @@ use past::Read;
 use past::desired::RESTARTED_AT;
 use past::stale::{self, Remedy, Search, StalePod};
 use protocol::RestorePurpose;
-use types::deletion::DeleteOptions;
+use types::deletion::{DeleteOptions, Propagation};
 use types::write::Operation;
 
 use crate::inputs::Inputs;
@@ -34,20 +34,34 @@ pub fn plan(inputs: &Inputs, undo: Option<&Undo>) -> Read<Plan> {
     let mut writes = Vec::<PodWrite>::new();
     let mut places = BTreeMap::<Key, usize>::new();
     let mut outcomes = Vec::new();
-    for stale in &found.pods {
+    for stale in found.pods {
+        let set = match &stale.remedy {
+            Remedy::Restart(workload) => writes::set_to_replace(inputs, workload, &stale.pod)?,
+            Remedy::Replace { .. } | Remedy::None(_) => None,
+        };
+        // The garbage collector is about to delete the pod.
+        if set.as_ref().is_some_and(|it| it.is_terminating()) {
+            continue;
+        }
+
         // The pods of one workload share its restart.
-        let place = write_for(inputs, stale).map(|write| {
+        let place = write_for(inputs, &stale, set.as_deref()).map(|write| {
             *places.entry(write.key.clone()).or_insert_with(|| {
                 writes.push(write);
                 writes.len() - 1
             })
         });
-        outcomes.push(place);
+        outcomes.push((stale, set, place));
     }
 
     let (mut plan, refusals) = writes::for_pods(inputs, writes);
-    for (stale, place) in found.pods.into_iter().zip(outcomes) {
+    for (stale, set, place) in outcomes {
         if let Err(why) = place.and_then(|place| refusals[place].clone()) {
+            // The usual command deletes the pod, whose ReplicaSet would start the next one at once.
+            let why = match set {
+                Some(set) if why != NotReplaced::NeedsRestart => not_deleted(&set),
+                Some(_) | None => why,
+            };
             let reason = Reason::StalePod {
                 source: stale.source,
                 why,
@@ -63,8 +77,12 @@ pub fn plan(inputs: &Inputs, undo: Option<&Undo>) -> Read<Plan> {
     Ok(plan)
 }
 
-/// The write that gets rid of the pod, if the request allows one.
-fn write_for(inputs: &Inputs, stale: &StalePod) -> Result<PodWrite, NotReplaced> {
+/// The write that gets rid of the pod, if the request allows one. `set` is its ReplicaSet, if a rollout would start a second writer.
+fn write_for(
+    inputs: &Inputs,
+    stale: &StalePod,
+    set: Option<&Object>,
+) -> Result<PodWrite, NotReplaced> {
     let restarts = inputs.request.restart;
     match &stale.remedy {
         Remedy::Replace { is_stuck } if restarts || (*is_stuck && !inputs.is_mirror) => {
@@ -74,9 +92,30 @@ fn write_for(inputs: &Inputs, stale: &StalePod) -> Result<PodWrite, NotReplaced>
                 operation: Operation::Delete(DeleteOptions::default()),
             })
         }
-        Remedy::Restart(workload) if restarts => Ok(restart(inputs, workload)),
+        Remedy::Restart(workload) if restarts => match set {
+            // A mirror's client would not delete it in the foreground.
+            Some(set) if inputs.is_mirror => Err(not_deleted(set)),
+            Some(set) => Ok(restart_in_order(set)),
+            None => Ok(restart(inputs, workload)),
+        },
         Remedy::Replace { .. } | Remedy::Restart(_) => Err(NotReplaced::NeedsRestart),
         Remedy::None(why) => Err(NotReplaced::NoRollout(*why)),
+    }
+}
+
+fn not_deleted(set: &Object) -> NotReplaced {
+    NotReplaced::SetNotDeleted(Box::new(set.key.clone()))
+}
+
+/// The ReplicaSet stays until its pods are gone, and starts no others. Its Deployment then creates it again.
+fn restart_in_order(set: &Object) -> PodWrite {
+    PodWrite {
+        purpose: RestorePurpose::Restart,
+        key: set.key.clone(),
+        operation: Operation::Delete(DeleteOptions {
+            propagation: Some(Propagation::Foreground),
+            ..DeleteOptions::default()
+        }),
     }
 }
 

@@ -1,11 +1,12 @@
 //! Finds the clean-ups of a restore's deleted objects, and adds their cascades to a scope of chosen objects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use eventstore::Object;
 use gitops::Manager;
 use kinds::catalog::Catalog;
-use past::{Read, namespace_of};
+use past::{Read, namespace_of, retained};
 
 use super::cleanup::{Cleanup, Deleted, MAX_DEPTH};
 use super::synced::Synced;
@@ -48,11 +49,17 @@ pub(super) fn find(context: &Context, catalog: &Catalog, scope: &mut Scope) -> R
             context.answers,
         )?;
         found.included.extend(deletions.after_edits);
-        found.retain(&mut |key| {
-            caller.sees(key)
-                && caller.may_restore_in(namespace_of(key))
-                && matches!(moment.alive(key), Ok(Some(_)))
-        });
+        found.retain(&mut |key| caller.sees(key) && caller.may_restore_in(namespace_of(key)));
+
+        // An object whose history was pruned has no version to return to.
+        let mut existed = BTreeSet::new();
+        for deleted in found.included.iter().chain(&found.others) {
+            let key = &deleted.object.key;
+            if retained(moment.alive(key))?.flatten().is_some() {
+                existed.insert(key.clone());
+            }
+        }
+        found.retain(&mut |key| existed.contains(key));
 
         if found.included.len() == known || scope.is_whole && !deletions.has_deletion_by_program {
             break;

@@ -281,7 +281,9 @@ fn lasting_owner(
         };
         let is_it = |it: &Arc<Object>| it.uid().to_string() == owner.uid && !it.is_terminating();
         let (was, is) = (
-            inputs.moment.get(&owner.key)?.filter(is_it),
+            past::retained(inputs.moment.get(&owner.key))?
+                .flatten()
+                .filter(is_it),
             inputs.view.get(&owner.key).cloned().filter(is_it),
         );
         if was.is_some() && is.is_some() {

@@ -94,7 +94,7 @@ pub fn compare(inputs: &Inputs, selection: &Selection, plan: &Plan) -> Read<Comp
             if failed.contains(key) {
                 continue;
             }
-            if let Some(reason) = comparer.lost_claim(pair) {
+            if let Some(reason) = comparer.lost_claim(pair)? {
                 notes.add(key, reason);
                 continue;
             }
@@ -252,17 +252,18 @@ impl Comparer<'_> {
         self.inputs.reader.changes(key, self.inputs.since, u64::MAX)
     }
 
-    fn lost_claim(&self, pair: Pair) -> Option<Reason> {
-        if pair.key.resource != CLAIMS {
-            return None;
-        }
+    fn lost_claim(&self, pair: Pair) -> Read<Option<Reason>> {
+        let versions = pair.past.zip(pair.current);
+        let Some((past, current)) = versions.filter(|_| pair.key.resource == CLAIMS) else {
+            return Ok(None);
+        };
 
         // The data of an ephemeral volume goes with its pod.
-        let was = pair.past?.to_value();
+        let was = past.to_value();
         if self.inputs.is_left_to_controller(pair.kind, &was) {
-            return None;
+            return Ok(None);
         }
-        lost_data(self.inputs, pair.key, &was, &pair.current?.to_value())
+        lost_data(self.inputs, pair.key, &was, &current.to_value())
     }
 }
 

@@ -8,7 +8,7 @@ use protocol::{RestoreNote, RestoreQuestion, RestoreResult, shell_quote};
 
 use super::{Commands, Verdict, Verdicts, managers, revocations};
 use crate::caller::{Caller, SECRET_NEEDS_RIGHT};
-use crate::hold::{Hold, Shutdown};
+use crate::hold::{Hold, SecondWriter, Shutdown};
 use crate::notes::{Ask, Cure, Note, Notes, Obstacle};
 use crate::reason::{
     Class, Conflict, DataDoubt, DataPlace, Deletion, Did, Difference, Exemption, FieldValues,
@@ -320,6 +320,7 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         Reason::ClaimAwaitsPods => CLAIM_AWAITS_PODS.to_owned(),
         Reason::TooManySwaps => TOO_MANY_SWAPS.to_owned(),
         Reason::Held(hold) => held(hold, caller),
+        Reason::SecondWriter { beside, .. } => second_writer(beside, caller),
 
         Reason::Conflict {
             conflict: it,
@@ -530,6 +531,13 @@ fn held(hold: &Hold, caller: &dyn Caller) -> String {
     }
 
     let state = match hold.shutdown {
+        Shutdown::NotScaledDown => {
+            let Hold { pod, storage, .. } = hold;
+            return format!(
+                "its earlier ReplicaSet {} is not scaled down yet, and may still start a pod that writes to {storage}",
+                pod.name
+            );
+        }
         Shutdown::NotBegun => "it is about to be deleted".to_owned(),
         Shutdown::UnderWay { .. } => "it has not stopped yet".to_owned(),
         Shutdown::Overdue => "its grace period is over".to_owned(),
@@ -551,6 +559,17 @@ fn risk_of_hold(hold: &Hold, caller: &dyn Caller) -> String {
     format!(
         "its predecessor's pod {} may still write to {storage}",
         pod.name
+    )
+}
+
+fn second_writer(SecondWriter { pod, storage }: &SecondWriter, caller: &dyn Caller) -> String {
+    let other = if caller.sees(pod) {
+        format!("{pod}, which writes to {storage}")
+    } else {
+        "another that writes to its storage".to_owned()
+    };
+    format!(
+        "its earlier version starts a pod beside {other}; that can corrupt the data, unless the other pod stops first"
     )
 }
 
@@ -653,6 +672,14 @@ fn not_replaced(why: &NotReplaced, command: &Command) -> String {
     let why = match why {
         // The result has the command with `--restart`.
         NotReplaced::NeedsRestart => return "nothing replaces it".to_owned(),
+        NotReplaced::SetNotDeleted(set) => {
+            return format!(
+                "a rollout would start a second writer on its storage, and this command may not delete its ReplicaSet instead. \
+                 When it suits you, run: kubectl delete replicaset -n {} {} --cascade=foreground",
+                shell_quote(&set.namespace),
+                shell_quote(&set.name),
+            );
+        }
         NotReplaced::NotServed => "its kind is not served",
         NotReplaced::Refused(message) => message,
         NotReplaced::JustRestarted => "it was restarted a moment ago",

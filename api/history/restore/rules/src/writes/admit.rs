@@ -23,7 +23,8 @@ impl Planner<'_> {
 
     /// Whether another object has taken the name, and our rules accept the past values. A refusal is then about the change alone.
     fn may_need_replacement(&self, transaction: &Transaction, write: &Write) -> bool {
-        let was = self.inputs.past.get(&write.key).ok().flatten();
+        let was = self.inputs.past.get(&write.key);
+        let was = self.retained_or_fail(was).flatten();
         let values = Write {
             allow_immutable: true,
             ..write.clone()

@@ -112,7 +112,7 @@ impl Planner<'_> {
             (Some(then), _)
                 if then != now
                     && inputs.view.get(&then).is_some()
-                    && volume_problem(self.inputs, key, was).is_none() =>
+                    && volume_problem(self.inputs, key, was)?.is_none() =>
             {
                 DataPlace::Volume(then.name)
             }

@@ -74,6 +74,7 @@ impl Planner<'_> {
         if !inputs.sets_stamps || old == new || old.is_empty() || new.is_empty() {
             return;
         }
+        let was = self.retained_or_fail(inputs.past.get(key)).flatten();
         let (Some(current), Some(step)) = (
             inputs.view.get(key),
             self.plan.steps[first..]
@@ -82,7 +83,7 @@ impl Planner<'_> {
         ) else {
             return;
         };
-        let was = inputs.past.get(key).ok().flatten().filter(|was| {
+        let was = was.filter(|was| {
             was.uid() != current.uid()
                 && inputs.since > 0
                 && update.wanted["spec"]["clusterIP"] == new

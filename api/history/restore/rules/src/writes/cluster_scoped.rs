@@ -122,7 +122,9 @@ impl Planner<'_> {
             .map(|kind| kind.resource())
             .filter(|resource| resource != VOLUMES)
         {
-            let past = list(past, &resource, None)?;
+            let Some(past) = past::retained(list(past, &resource, None))? else {
+                continue;
+            };
             // An upload has only some of the backup's objects, so nothing can be said of the others.
             let live = view
                 .list(&resource, None)

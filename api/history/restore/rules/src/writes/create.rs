@@ -68,6 +68,7 @@ impl Planner<'_> {
             return Ok(None);
         };
         self.add_last_state(kind, past, &was, &mut object)?;
+        self.order_rollout(kind, key, None, &mut object)?;
         // Below that level the log chooses the uid, and dependents get their references one event later.
         let uid = (self.inputs.view.level >= VERSION_CHOSEN_UID).then(|| self.new_uid(key));
         if let Some(uid) = uid {

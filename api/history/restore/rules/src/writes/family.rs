@@ -15,9 +15,9 @@ use crate::volumes::CLAIMS;
 use admission::write::{SECRETS, Write};
 use eventstore::{Key, Object};
 use kinds::kind::{Kind, Nature};
-use past::Moment;
 use past::owners::{self, Owner};
 use past::set_claims::{self, STATEFUL_SETS};
+use past::{Moment, retained};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::error::StatusError;
@@ -154,8 +154,8 @@ impl Planner<'_> {
         }
     }
 
-    /// False if this pass has made a new finding. `settled` has the objects that stay as a program left them.
-    pub(super) fn is_consistent(
+    /// Records this pass's findings, and returns false if one is new. `settled` has the objects that stay as a program left them.
+    pub(super) fn settle_findings(
         &mut self,
         cleanup: &Cleanup,
         settled: &BTreeSet<Key>,
@@ -289,8 +289,10 @@ impl Planner<'_> {
         for deleted in deletions.filter_map(|step| view.get(&step.key)) {
             for dependent in self.live_dependents.of(catalog, &now, deleted, true)? {
                 let key = &dependent.object.key;
-                let existed = || matches!(past.get(key), Ok(Some(was)) if !was.is_terminating());
-                if caller.sees(key) && (scope.excludes(key) || skipped.contains(key) && existed()) {
+                // If its history was pruned, it may have existed.
+                let existed = || retained(past.alive(key)).map(|was| !matches!(was, Some(None)));
+                if caller.sees(key) && (scope.excludes(key) || skipped.contains(key) && existed()?)
+                {
                     held.push(Note::new(
                         &deleted.key,
                         Reason::WouldDeleteKept(key.clone()),
@@ -315,16 +317,23 @@ impl Planner<'_> {
         returns.then(|| self.new_uid(key))
     }
 
-    /// An owner that is left to its controller never returns under its name, or not through the restore.
+    /// An owner that is left to its controller never returns under its name, or not through the restore. One whose history was pruned
+    /// counts, so that its dependent is reported as not back, and is not left out by design.
     fn is_restorable(&self, owner: &Owner) -> bool {
-        let was = self.inputs.past.get(&owner.key).ok().flatten();
-        let was = was.filter(|was| {
-            owner.kind.nature == Nature::Desired
-                && !was.is_terminating()
-                && !matches!(self.inputs.reader.has_completed(owner.kind, was), Ok(true))
-        });
-        was.map(|was| was.to_value())
-            .is_some_and(|was| !self.inputs.is_left_to_controller(owner.kind, &was))
+        if owner.kind.nature != Nature::Desired {
+            return false;
+        }
+        let Some(was) = self.retained_or_fail(self.inputs.past.alive(&owner.key)) else {
+            return true;
+        };
+
+        was.is_some_and(|was| {
+            let has_completed = self.inputs.reader.has_completed(owner.kind, &was);
+            self.retained_or_fail(has_completed) != Some(true)
+                && !self
+                    .inputs
+                    .is_left_to_controller(owner.kind, &was.to_value())
+        })
     }
 }
 

@@ -27,10 +27,7 @@ impl Planner<'_> {
         if let Some(uid) = self.uids.get(key) {
             return *uid;
         }
-        let own = self.own_uid(key).unwrap_or_else(|error| {
-            self.failure = Some(error);
-            None
-        });
+        let own = self.retained_or_fail(self.own_uid(key)).flatten();
         *self
             .uids
             .entry(key.clone())
@@ -117,7 +114,7 @@ impl Planner<'_> {
             text(&was["metadata"]["annotations"][format!("kubernetes.io/service-account.{field}")])
         };
         let account = Key::new(ACCOUNTS, key.namespace.clone(), named("name"));
-        let returning = || self.own_uid(&account).ok().flatten();
+        let returning = || self.retained_or_fail(self.own_uid(&account)).flatten();
         if credential == ACCOUNT_TOKEN
             && self
                 .inputs

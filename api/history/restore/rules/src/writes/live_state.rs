@@ -193,19 +193,21 @@ impl Planner<'_> {
         let Inputs {
             past, view, scope, ..
         } = *self.inputs;
-        for (moment, is_covered) in [(past, true), (&Moment::now(view.clone()), false)] {
-            for declared in &self.inputs.table.autoscalers {
-                for autoscaler in list(moment, &declared.resource, Some(&key.namespace))? {
-                    let target = autoscaler
-                        .to_value()
-                        .pointer(&declared.target)
-                        .cloned()
-                        .unwrap_or_default();
-                    let stays =
-                        scope.covers(&autoscaler.key) == is_covered && !autoscaler.is_terminating();
-                    if stays && target["kind"] == *kind.kind && target["name"] == *key.name {
-                        return Ok(Some(autoscaler.key.name.clone()));
-                    }
+        let now = Moment::now(view.clone());
+        for declared in &self.inputs.table.autoscalers {
+            let of = |moment| list(moment, &declared.resource, Some(&key.namespace));
+            // One whose history was pruned is not restored, and so stays.
+            let earlier = past::retained(of(past))?;
+            let is_restored = |it: &Object| earlier.is_some() && scope.covers(&it.key);
+
+            let live = of(&now)?;
+            let returning = earlier.iter().flatten().filter(|it| is_restored(it));
+            let staying = live.iter().filter(|it| !is_restored(it));
+            for autoscaler in returning.chain(staying).filter(|it| !it.is_terminating()) {
+                let value = autoscaler.to_value();
+                let target = value.pointer(&declared.target).unwrap_or(&Value::Null);
+                if target["kind"] == *kind.kind && target["name"] == *key.name {
+                    return Ok(Some(autoscaler.key.name.clone()));
                 }
             }
         }

@@ -56,7 +56,7 @@ impl Planner<'_> {
         if !manager.keeps_history {
             return Ok(false);
         }
-        let owner = self.inputs.past.get(&manager.key)?;
+        let owner = past::retained(self.inputs.past.get(&manager.key))?.flatten();
         let owner =
             owner.filter(|owner| !owner.is_terminating() && owner.uid().to_string() == manager.uid);
         let Some(owner) = owner else {

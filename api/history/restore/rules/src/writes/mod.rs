@@ -31,13 +31,14 @@ mod update;
 mod volume_binding;
 mod volume_data;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use admission::write::{Overlay, Write};
 use eventstore::{Key, Object};
 use kinds::kind::{Kind, Nature};
 use past::owners::definition_key;
-use past::{Moment, editors};
+use past::{Moment, Read, editors, retained};
 use types::deletion::{DeleteOptions, Propagation};
 use types::error::StatusError;
 use types::json::{items, text};
@@ -58,6 +59,7 @@ use cancel::Presumed;
 use family::Findings;
 pub use plan::{KindObjects, Plan};
 pub(crate) use pod_writes::{PodWrite, for_pods};
+pub(crate) use predecessors::set_to_replace;
 
 /// Each further pass of a plan follows a chain of owners by one more link.
 const MAX_PASSES: usize = 64;
@@ -86,8 +88,9 @@ pub(crate) fn plan(
         }
         planner.create_classes()?;
         planner.cancel_deletions()?;
-        planner.failure.take().map_or(Ok(()), Err)?;
-        if planner.is_consistent(&selection.cleanup, &target.settled)? {
+        let is_settled = planner.settle_findings(&selection.cleanup, &target.settled)?;
+        planner.check_reads()?;
+        if is_settled {
             return planner.finish();
         }
         findings = planner.findings;
@@ -148,7 +151,7 @@ struct Planner<'a> {
     /// Claims whose volumes are retained first, each with the reason.
     at_risk: BTreeMap<Key, Risk>,
     /// A read that failed where no error could be returned. It ends the pass.
-    failure: Option<StatusError>,
+    failure: OnceCell<StatusError>,
     /// This pass has made a finding.
     must_repeat: bool,
     live_dependents: Dependents,
@@ -180,14 +183,14 @@ impl<'a> Planner<'a> {
             adoption: Adoption::default(),
             live_dependents: Dependents::default(),
             at_risk: BTreeMap::new(),
-            failure: None,
+            failure: OnceCell::new(),
             must_repeat: false,
         }
     }
 
     fn finish(mut self) -> Result<Plan, StatusError> {
         self.guard_against_operators()?;
-        self.hold_returning_workloads()?;
+        self.prevent_second_writers()?;
         self.foresee_managers()?;
         self.plan.notes.cures.append(&mut self.findings.cures);
         self.plan
@@ -226,7 +229,20 @@ impl<'a> Planner<'a> {
         if self.plan.steps.is_empty() {
             self.name_cluster_scoped()?;
         }
+        self.check_reads()?;
         Ok(self.plan)
+    }
+
+    /// For a read where no error can be returned. None if that history was pruned, or if the read failed, which fails the plan.
+    fn retained_or_fail<T>(&self, read: Read<T>) -> Option<T> {
+        retained(read).unwrap_or_else(|error| {
+            self.failure.get_or_init(|| error);
+            None
+        })
+    }
+
+    fn check_reads(&mut self) -> Read<()> {
+        self.failure.take().map_or(Ok(()), Err)
     }
 
     /// `merged` has the objects whose target was never stored in that form.
@@ -275,6 +291,7 @@ impl<'a> Planner<'a> {
                     let was = past.to_value();
                     self.warn_of_lost_claims(kind, &was, &key);
                     self.reattach(kind, &was, &current)?;
+                    self.finish_rollout(kind, &was, &current)?;
                 }
                 (Some(past), _) => match kind_for(kind, &past) {
                     Ok(kind) => claim_updates.extend(self.update(
@@ -364,7 +381,7 @@ impl<'a> Planner<'a> {
         } else if kind.strategy.restore().is_permanent(&key.name) {
             self.leave_if_unnamed(key, Exemption::BuiltIn);
         } else if !self.keeps_volume(current)
-            && !self.keeps_claim(key)
+            && !self.spare_claim(key)?
             && !self.is_live_state(None, current)
         {
             let delete = Operation::Delete(with_dependents(kind));
@@ -378,7 +395,7 @@ impl<'a> Planner<'a> {
         let key = &current.key;
         let value = current.to_value();
         let finalizers = items(&value["metadata"]["finalizers"]).iter();
-        let was = self.inputs.past.get(key).ok().flatten();
+        let was = self.retained_or_fail(self.inputs.past.get(key)).flatten();
         let is_own = was.is_some_and(|was| was.uid() == current.uid());
         let deletion = Deletion {
             finalizers: finalizers.map(|it| text(it).to_owned()).collect(),

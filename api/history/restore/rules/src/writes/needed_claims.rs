@@ -16,7 +16,6 @@ use crate::related::Related;
 use crate::select::cleanup::Cleanup;
 use crate::select::synced::Synced;
 use crate::step::{Action, Step};
-use crate::volume_problems::volume_problem;
 use crate::volumes::{CLAIMS, volume_of};
 use past::Read;
 use past::Version;
@@ -103,7 +102,7 @@ impl Planner<'_> {
             None => true,
             Some(planned) => {
                 volume_of(&was).is_some_and(|then| Some(then) != volume_of(&planned.to_value()))
-                    && volume_problem(self.inputs, key, &was).is_none()
+                    && !self.has_volume_problem(key, &was)
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::notes::Notes;
 use crate::reason::NotReplaced;
 use crate::step::Action;
 
-/// The deletion of a pod, or the update of a workload.
+/// The deletion of a pod or its ReplicaSet, or the update of a workload.
 pub struct PodWrite {
     pub purpose: RestorePurpose,
     pub key: Key,

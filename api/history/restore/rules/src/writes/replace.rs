@@ -33,7 +33,7 @@ impl Planner<'_> {
         is_merged: bool,
     ) -> Result<(), StatusError> {
         let key = &current.key;
-        if let Some(why) = volume_problem(self.inputs, key, was) {
+        if let Some(why) = volume_problem(self.inputs, key, was)? {
             self.note(key, Reason::NotReplacedWithoutVolume(why));
             return Ok(());
         }

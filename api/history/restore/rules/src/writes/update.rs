@@ -115,6 +115,7 @@ impl Planner<'_> {
             self.reattach(kind, &was, current)?;
             return Ok(None);
         }
+        self.order_rollout(kind, key, Some(&old), &mut new)?;
         take_from(&was["metadata"], &mut new["metadata"], "managedFields");
         self.write_update(kind, (past, &was), (current, old), new, is_merged)
     }

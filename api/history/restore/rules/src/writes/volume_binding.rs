@@ -124,10 +124,16 @@ impl Planner<'_> {
         let returns = |volume: Key| {
             self.inputs.scope.covers(&volume) && self.inputs.view.get(&volume).is_none()
         };
-        if volume_problem(self.inputs, key, was).is_some() && !volume_of(was).is_some_and(returns) {
+        if self.has_volume_problem(key, was) && !volume_of(was).is_some_and(returns) {
             // With this mark the volume controller reports the claim as Lost, instead of leaving it Pending.
             new["metadata"]["annotations"][BIND_COMPLETED] = "yes".into();
         }
+    }
+
+    /// Whether the volume to which the past claim `was` was bound does not have its data.
+    pub(super) fn has_volume_problem(&self, key: &Key, was: &Value) -> bool {
+        let problem = volume_problem(self.inputs, key, was);
+        self.retained_or_fail(problem).flatten().is_some()
     }
 
     /// A StatefulSet's claim can be restored without the set, whose controller makes the set its owner again.

@@ -159,28 +159,35 @@ impl Planner<'_> {
         keeps
     }
 
-    /// True for a claim that is newer than the moment, but that its StatefulSet asked for then. The set keeps its pod, so the claim would
-    /// stay terminating until that pod is deleted one day, and the next pod would start with an empty volume.
-    pub(super) fn keeps_claim(&mut self, claim: &Key) -> bool {
+    /// Notes a claim that is newer than the moment, but that its StatefulSet asked for then, and returns true. The set keeps its pod, so
+    /// the claim would stay terminating until that pod is deleted one day, and the next pod would start with an empty volume.
+    pub(super) fn spare_claim(&mut self, claim: &Key) -> Result<bool, StatusError> {
         let inputs = self.inputs;
         if claim.resource != CLAIMS
             || inputs.request.delete_volume_data
             || inputs.scope.names_object(claim)
         {
-            return false;
+            return Ok(false);
         }
-        let mut sets = inputs.view.list(STATEFUL_SETS, Some(&claim.namespace));
-        let set = sets.find(|set| match inputs.past.get(&set.key) {
-            Ok(Some(was)) if !was.is_terminating() => {
-                set_claims::includes(&set.key.name, &was.to_value()["spec"], &claim.name)
+
+        for set in inputs.view.list(STATEFUL_SETS, Some(&claim.namespace)) {
+            let name = &set.key.name;
+            let asked_for_it = match past::retained(inputs.past.alive(&set.key))? {
+                Some(was) => was.is_some_and(|was| {
+                    set_claims::includes(name, &was.to_value()["spec"], &claim.name)
+                }),
+                // Its history was pruned, so it may have had any number of replicas.
+                None => set_claims::split(&claim.name).is_some_and(|(prefix, _)| {
+                    set_claims::prefixes(name, &set.to_value()["spec"]).any(|own| own == prefix)
+                }),
+            };
+            if asked_for_it {
+                let name = name.clone();
+                self.note(claim, Reason::ClaimOfStatefulSet { name });
+                return Ok(true);
             }
-            _ => false,
-        });
-        if let Some(set) = set {
-            let name = set.key.name.clone();
-            self.note(claim, Reason::ClaimOfStatefulSet { name });
         }
-        set.is_some()
+        Ok(false)
     }
 
     /// Corrects `new`, which is `old` rolled back to `was`, if it is a volume or a snapshot's content.

@@ -78,14 +78,19 @@ fn template(kind: &str) -> Value {
     }})
 }
 
+/// The same numbers for the same start.
+pub fn counting_random(start: u64) -> Random {
+    let counter = AtomicU64::new(start);
+    Random::new(move || {
+        counter
+            .fetch_add(1, Ordering::Relaxed)
+            .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    })
+}
+
 impl Cluster {
     pub fn new(level: u32) -> Self {
-        let counter = AtomicU64::new(1);
-        let random = Random::new(move || {
-            counter
-                .fetch_add(1, Ordering::Relaxed)
-                .wrapping_mul(0x9e37_79b9_7f4a_7c15)
-        });
+        let random = counting_random(1);
         let mut cluster = Self {
             history: Arc::default(),
             catalogs: RestoreCatalog::new(Catalog::builtin(), Arc::default()),
@@ -220,6 +225,13 @@ impl Cluster {
             "meanwhile" => self.meanwhile.push(rest.to_owned()),
             "bound" => self.bounds.versions = second.parse().unwrap(),
             "forbid" => self.caller.forbidden = Some(second.to_owned()),
+            "prune" => drop(
+                self.history
+                    .pruned
+                    .lock()
+                    .unwrap()
+                    .insert(second.to_owned()),
+            ),
             "define" => self.define(second, third, tail),
             "bind" => self.bind(second, third, yaml(tail)),
             "ready" => {

@@ -11,6 +11,7 @@
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
 //! | `recover REVISION without-nodes` | the same with `--without-nodes` |
 //! | `bound N`, `forbid RESOURCE` | from now on, a walk reads at most N versions; the caller may not read that resource |
+//! | `prune RESOURCE` | from now on, a read of that resource's past versions fails with 410 |
 //! | `ready pods/NAME [YAML]` | a ready pod on the node `n`, whose uid becomes `$uid` |
 //! | `let NAME TEXT` | `$NAME` becomes the text, in this and all later clusters of the script |
 //! | `show KIND/NAME POINTER…` | which of the name's uids the object has, and these fields |
@@ -20,11 +21,13 @@
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 mod cluster;
+mod faults;
 mod memory;
 mod requests;
 mod unreadable_revocations;
 
-fn check(name: &str) {
+/// With `fails_reads`, each read of history first fails in turn, and each failure must fail its request.
+fn check(name: &str, fails_reads: bool) {
     let path = format!("{}/tests/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     let (script, mut cluster, mut result) =
         (std::fs::read_to_string(&path).unwrap(), None, String::new());
@@ -44,11 +47,12 @@ fn check(name: &str) {
         let line = line.as_str();
         match line.strip_prefix("== ") {
             Some(title) => {
-                cluster = Some(cluster::Cluster::new(if title.starts_with("Level 7") {
+                let new = cluster.insert(cluster::Cluster::new(if title.starts_with("Level 7") {
                     7
                 } else {
                     eventstore::MAX_SUPPORTED_VERSION
-                }))
+                }));
+                new.history.faults.enable(fails_reads);
             }
             None if line.is_empty() || line.starts_with('#') => {}
             None => result.extend(
@@ -71,12 +75,25 @@ fn check(name: &str) {
 }
 
 macro_rules! scripts {
-    ($($name:ident),*) => {$(
+    ($($name:ident),*) => {
+        $(
+            #[test]
+            fn $name() {
+                check(stringify!($name), false);
+            }
+        )*
+
         #[test]
-        fn $name() {
-            check(stringify!($name));
+        #[ignore = "long"]
+        fn full_each_failed_read_of_every_script_fails_its_request() {
+            $(check(stringify!($name), true);)*
         }
-    )*};
+    };
+}
+
+#[test]
+fn each_failed_read_fails_its_request() {
+    check("unreadable_history", true);
 }
 
 scripts!(
@@ -96,6 +113,7 @@ scripts!(
     answers,
     merging,
     pods,
+    second_writers,
     unchecked,
     argo_cd,
     flux,

@@ -1,5 +1,6 @@
 //! A history in memory, and a caller who may do everything.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
@@ -11,13 +12,19 @@ use eventstore::{
 use past::{History, Read};
 use restore_rules::Caller;
 use serde_json::Value;
+use types::error::StatusError;
 use uuid::Uuid;
+
+use crate::faults::Faults;
 
 #[derive(Default)]
 pub struct Memory {
     state: Mutex<State>,
     /// Each with the view after it.
     events: Mutex<Vec<(Arc<Event>, View)>>,
+    pub faults: Faults,
+    /// The resources whose past versions are gone.
+    pub pruned: Mutex<BTreeSet<String>>,
 }
 
 pub struct Request {
@@ -75,6 +82,14 @@ impl Memory {
             .push((event, state.view().clone()));
     }
 
+    fn check_retained(&self, key: &Key) -> Read<()> {
+        if self.pruned.lock().unwrap().contains(&*key.resource) {
+            let why = format!("the history of {} was pruned", key.resource);
+            return Err(StatusError::new(410, "Expired", why, Value::Null));
+        }
+        Ok(())
+    }
+
     fn events(&self) -> Vec<Arc<Event>> {
         self.events
             .lock()
@@ -111,10 +126,15 @@ impl History for Memory {
     }
 
     fn object_at(&self, key: &Key, revision: u64) -> Read<Option<Arc<Object>>> {
+        self.faults.read(format_args!("{key} at {revision}"))?;
+        self.check_retained(key)?;
         Ok(self.changes(key, revision).pop().and_then(|it| it.after))
     }
 
     fn list_at(&self, prefix: &Key, revision: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
+        self.faults
+            .read(format_args!("list {prefix} at {revision}"))?;
+        self.check_retained(prefix)?;
         let namespace = Some(&*prefix.namespace).filter(|it| !it.is_empty());
         let view = self.view_at(revision);
         let all = view.list(&prefix.resource, namespace);
@@ -123,6 +143,8 @@ impl History for Memory {
     }
 
     fn last_change(&self, key: &Key, revision: u64) -> Read<Option<u64>> {
+        self.faults
+            .read(format_args!("last change of {key} up to {revision}"))?;
         Ok(self.changes(key, revision).pop().map(|it| it.revision))
     }
 
@@ -131,6 +153,8 @@ impl History for Memory {
     }
 
     fn oldest_event(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Option<Envelope>> {
+        self.faults
+            .read(format_args!("oldest event of {key} in {range:?}"))?;
         let mut changes = self.changes(key, *range.end()).into_iter();
         let oldest = changes.find(|it| range.contains(&it.revision));
         oldest.map_or(Ok(None), |it| self.event_at(it.revision))
@@ -142,6 +166,8 @@ impl History for Memory {
         range: RangeInclusive<u64>,
         _: usize,
     ) -> Read<Vec<Envelope>> {
+        self.faults
+            .read(format_args!("events of {key:?} in {range:?}"))?;
         let has_key = |it: &Envelope| {
             key.is_none_or(|key| it.happened.changes().iter().any(|it| it.key == *key))
         };
@@ -157,10 +183,13 @@ impl History for Memory {
     }
 
     fn change(&self, record: &ChangeRecord) -> Read<Folded> {
+        self.faults
+            .read(format_args!("change {}", record.revision))?;
         Ok(self.changes(&record.key, record.revision).pop().unwrap())
     }
 
-    fn accepted(&self, _: Uuid) -> Read<Option<Vec<u64>>> {
+    fn accepted(&self, request: Uuid) -> Read<Option<Vec<u64>>> {
+        self.faults.read(format_args!("outcomes of {request}"))?;
         Ok(None)
     }
 }

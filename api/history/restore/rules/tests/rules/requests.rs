@@ -58,12 +58,16 @@ fn selector(asked: &UndoSelection) -> Selector<'_> {
 
 impl Cluster {
     pub fn run(&mut self, request: Value) -> Vec<String> {
-        let request = serde_json::from_str(
+        let request: RestoreRequest = serde_json::from_str(
             &request
                 .to_string()
                 .replace("\"sa:", "\"system:serviceaccount:default:"),
         )
         .unwrap();
+        let history = self.history.clone();
+        history
+            .faults
+            .fail_each_read(|| self.start(request.clone()));
         let mut lines = match self.start(request).and_then(|run| self.finish(run)) {
             Ok(events) => events,
             Err(error) => return vec![format!("error: {}", error.message)],
@@ -154,6 +158,12 @@ impl Cluster {
         request.facts.operation = Some(run.goal.operation());
         loop {
             assert!(lines.len() < 20, "{lines:?}");
+            self.history.faults.fail_each_read(|| {
+                // These plans must not use up the cluster's random numbers, on which its results depend.
+                let mut env = self.environment(Origin::Restore, &request);
+                env.random = crate::cluster::counting_random(1 << 32);
+                run.clone().plan(&env, &self.caller, &self.history.view())
+            });
             let mut plan = run.plan(
                 &self.environment(Origin::Restore, &request),
                 &self.caller,
@@ -175,6 +185,8 @@ impl Cluster {
                 }
             } else if steps.is_empty() {
                 if run.must_watch() {
+                    let recheck = || run.clone().recheck(&self.caller, &mut plan.notes.clone());
+                    self.history.faults.fail_each_read(recheck);
                     run.recheck(&self.caller, &mut plan.notes)?;
                 }
                 if let Some(last) = run.end_stage(plan.notes) {

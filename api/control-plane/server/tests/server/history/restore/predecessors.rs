@@ -1,4 +1,4 @@
-//! A returning workload waits for its predecessor's pod, with the real controllers. The test plays the pod's node.
+//! No restore starts a second writer, with the real controllers. The test plays the pod's node.
 
 use super::checks::as_team;
 use super::*;
@@ -228,6 +228,129 @@ async fn a_custom_resource_returns_after_a_slow_shutdown_and_its_pod_is_left_to_
     // For three seconds the operator has seen its resource without a running pod.
     assert_eq!(server.get(&pod).await.0, 404);
     assert_eq!(done["kept"][0]["key"], "pods/default/db", "{done}");
+}
+
+/// The name of the only pod, once that is not `old`.
+async fn successor(server: &Server, old: &str) -> String {
+    until_replaced(server, PODS, old).await;
+    let pods = listed(server, PODS, |_| true).await;
+    pods[0]["metadata"]["name"].as_str().unwrap().to_owned()
+}
+
+/// Lets the only pod take a minute to stop, and asserts that no other starts meanwhile.
+async fn stop_slowly(server: &Server, pod: &str) {
+    until_terminating(server, PODS).await;
+    sleep(Duration::from_secs(60)).await;
+    until_terminating(server, PODS).await;
+    remove(server, &format!("{PODS}/{pod}")).await;
+}
+
+fn recreate() -> Value {
+    json!({"type": "Recreate", "rollingUpdate": null})
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_takes_back_recreate_only_after_the_old_pod_has_stopped() {
+    let server = server_with_node().await;
+    let first = start_database(&server, "default", 300).await;
+    let before = field(&server, WEB, "/spec").await;
+    let since = (newest(&server).await + 1).to_string();
+    let release = json!({"strategy": recreate(), "template": {"spec": {"hostname": "wrong"}}});
+    write_as(
+        &server,
+        "ann",
+        &format!("PATCH {WEB}"),
+        json!({"spec": release}),
+    )
+    .await;
+    stop_slowly(&server, &first).await;
+    let second = successor(&server, &first).await;
+
+    let request = json!({"undo": {"user": "ann", "since": since}});
+    let shown = restore(&server, with(&request, "dryRun", json!(true))).await;
+    let done = restore_and(&server, &request, async |_| {
+        stop_slowly(&server, &second).await
+    })
+    .await;
+
+    assert_eq!(items(&shown), ["updated apps/deployments/web"; 2]);
+    assert!(
+        notes(&shown["warnings"])[0].contains("would wait"),
+        "{shown}"
+    );
+    assert_eq!(shown["exitCode"], 0, "{shown}");
+    assert_eq!(done["exitCode"], 0, "{done}");
+    assert_eq!(field(&server, WEB, "/spec").await, before);
+    successor(&server, &second).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_after_recreate_was_taken_back_starts_no_second_pod() {
+    let server = server_with_node().await;
+    put(&server, MAPS, map("settings", "right")).await;
+    let mut database = deployment("db", 1);
+    let spec = &mut database["spec"]["template"]["spec"];
+    *spec = database_spec(300);
+    spec["containers"][0]["envFrom"] = json!([{"configMapRef": {"name": "settings"}}]);
+    put(
+        &server,
+        "/apis/apps/v1/namespaces/default/deployments",
+        database,
+    )
+    .await;
+    let old = successor(&server, "").await;
+
+    let request = with(&moment(&server).await, "restart", json!(true));
+    patch(
+        &server,
+        &format!("{MAPS}/settings"),
+        map("settings", "wrong"),
+    )
+    .await;
+    patch(&server, WEB, json!({"spec": {"strategy": recreate()}})).await;
+    sleep(Duration::from_secs(5)).await;
+    let state = json!({"running": {"startedAt": "2200-01-01T00:00:00Z"}});
+    let status = json!({"phase": "Running", "containerStatuses": [{"name": "c", "state": state}]});
+    patch(
+        &server,
+        &format!("{PODS}/{old}/status"),
+        json!({"status": status}),
+    )
+    .await;
+
+    let done = restore(&server, request).await;
+    assert_eq!(done["exitCode"], 0, "{done}");
+    assert!(done["stalePods"][0].is_null(), "{done}");
+    assert_eq!(
+        field(&server, WEB, "/spec/strategy/type").await,
+        "RollingUpdate"
+    );
+    stop_slowly(&server, &old).await;
+    successor(&server, &old).await;
+}
+
+/// The answer to the conflict accepts the second writer too.
+#[tokio::test(start_paused = true)]
+async fn the_question_about_a_conflict_shows_the_second_writer() {
+    let server = server_with_node().await;
+    let old = start_database(&server, "default", 300).await;
+    let since = (newest(&server).await + 1).to_string();
+    for (user, path) in [("ann", "/srv/a"), ("bob", "/srv/b")] {
+        let spec = json!({"volumes": [{"name": "data", "hostPath": {"path": path}}]});
+        let change = json!({"spec": {"template": {"spec": spec}}});
+        write_as(&server, user, &format!("PATCH {WEB}"), change).await;
+    }
+    remove(&server, &format!("{PODS}/{old}")).await;
+    let other = json!({"metadata": {"name": "other"}, "spec": database_spec(30)});
+    put(&server, PODS, other).await;
+
+    let done = restore(&server, json!({"undo": {"user": "ann", "since": since}})).await;
+    let [question] = &done["questions"].as_array().unwrap()[..] else {
+        panic!("{done}");
+    };
+    let reasons = notes(&question["objects"]).join("\n");
+    assert!(reasons.contains("written by bob"), "{reasons}");
+    assert!(reasons.contains("beside pods/default/other"), "{reasons}");
 }
 
 /// The user `team` may restore Deployments in `default`, and may not read pods.

@@ -1,10 +1,13 @@
-//! Holds a returning workload while a pod of its predecessor is being deleted, and may still write to the same storage.
+//! Keeps a restore from starting a second writer. It asks one `question` about each write of a workload, and then orders the writes
+//! (`rollout`, `namespace`), holds the workload until the other pod has stopped, or asks the user.
 //!
-//! The workload's step is taken out of a finished plan, as if the restore had been interrupted before it. So its claims and other
+//! A held workload's step is taken out of a finished plan, as if the restore had been interrupted before it. So its claims and other
 //! dependents return at once without their reference to it, which a later plan adds.
 
 mod namespace;
 mod pods;
+mod question;
+mod rollout;
 mod workload;
 
 use std::collections::BTreeSet;
@@ -12,61 +15,42 @@ use std::collections::BTreeSet;
 use eventstore::{Expectation, Key, PODS};
 use kinds::kind::Kind;
 use serde_json::Value;
-use types::pod::storage::Storage;
 
 use super::Planner;
 use crate::finalizers;
-use crate::hold::Hold;
+use crate::hold::{Hold, SecondWriter};
 use crate::notes::Cure;
-use crate::reason::{Class, Reason};
+use crate::reason::{Class, Reason, Stance};
 use crate::step::{Action, Step};
 use past::Read;
 use past::owners::{self, is_left_to_controller};
-use past::set_claims::STATEFUL_SETS;
-use pods::{Finder, WritingPod};
-use workload::{DEPLOYMENTS, REPLICA_SETS, Workload, stops_pods};
+use pods::Finder;
+use question::{Answer, Question, Start};
+pub(crate) use rollout::set_to_replace;
+use workload::Workload;
 
-/// A workload that starts pods because of the plan.
-struct Returning {
-    workload: Workload,
-    how: Return,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Return {
-    /// It was deleted, or wanted no pods.
-    Whole,
-    /// A Deployment with the strategy Recreate gets an earlier template. Its controller waits only for the pods of other templates.
-    Template,
-}
-
-/// What the pods of its predecessor mean for one returning workload.
-#[derive(Default)]
-struct Predecessors {
-    holds: Vec<Hold>,
-    /// That the pods which the workload takes over are still running when it is written.
-    expectations: Vec<Expectation>,
+/// A pod beside which a workload must not start one.
+struct Obstacle {
+    answer: Answer,
+    hold: Hold,
 }
 
 impl Planner<'_> {
-    pub(super) fn hold_returning_workloads(&mut self) -> Read<()> {
+    pub(super) fn prevent_second_writers(&mut self) -> Read<()> {
         let mut finder = Finder::new(self.inputs, self.overlay.clone(), &self.plan.steps);
         self.guard_namespaces(&mut finder)?;
 
+        let mut obstacles = Vec::new();
         for place in 0..self.plan.steps.len() {
-            let Some(returning) = self.returning(&self.plan.steps[place]) else {
-                continue;
-            };
-            let found = self.predecessors(&mut finder, &returning)?;
-            self.note_holds(found.holds);
-            self.plan.steps[place]
-                .expectations
-                .extend(found.expectations);
+            if let Some(start) = self.start_of(&self.plan.steps[place]) {
+                let expectations = self.examine(&mut finder, &start, &mut obstacles)?;
+                self.plan.steps[place].expectations.extend(expectations);
+            }
         }
-        for returning in self.pods_behind_namesakes()? {
-            let found = self.predecessors(&mut finder, &returning)?;
-            self.note_holds(found.holds);
+        for start in self.pods_behind_namesakes()? {
+            self.examine(&mut finder, &start, &mut obstacles)?;
         }
+        self.note_obstacles(obstacles);
 
         if self.plan.notes.holds().next().is_some() {
             self.withdraw_held_steps();
@@ -93,48 +77,33 @@ impl Planner<'_> {
             && Workload::of(kind, key, was.clone()).is_some()
     }
 
-    fn note_holds(&mut self, holds: Vec<Hold>) {
-        for hold in holds {
-            self.note(&hold.workload.clone(), Reason::Held(Box::new(hold)));
+    fn question(&self) -> Question<'_> {
+        Question {
+            inputs: self.inputs,
+            after: &self.overlay,
         }
     }
 
-    fn returning(&self, step: &Step) -> Option<Returning> {
+    fn start_of(&self, step: &Step) -> Option<Start> {
         let key = &step.key;
         if step.action == Action::Delete {
             return None;
         }
         let kind = self.inputs.catalog.by_resource(&key.resource)?;
         let planned = self.overlay.get(key)?;
-        let workload = Workload::of(kind, key, planned.to_value())?;
 
-        let how = if step.action == Action::Create {
-            Return::Whole
-        } else if self.presumed.cancelled.contains_key(key) {
-            // An operator would go on with its clean-up during the wait.
-            if workload.is_custom() && !finalizers::foreign(planned).is_empty() {
-                return None;
-            }
-            Return::Whole
-        } else {
-            let live = self.inputs.view.get(key)?.to_value();
-            let spec = &workload.object["spec"];
-            if stops_pods(key, &live) {
-                Return::Whole
-            } else if key.resource == DEPLOYMENTS
-                && spec["strategy"]["type"] == "Recreate"
-                && spec["template"] != live["spec"]["template"]
-            {
-                Return::Template
-            } else {
-                return None;
-            }
-        };
-        Some(Returning { workload, how })
+        let is_cancelled = self.presumed.cancelled.contains_key(key);
+        // An operator would go on with its clean-up during the wait.
+        if is_cancelled && kind.definition.is_some() && !finalizers::foreign(planned).is_empty() {
+            return None;
+        }
+        let live = self.inputs.view.get(key);
+        let live = live.filter(|_| step.action == Action::Update && !is_cancelled);
+        Start::of(kind, key, planned.to_value(), live.map(|it| it.to_value()))
     }
 
     /// The pods that return once a terminating pod has freed their name. They have no step yet.
-    fn pods_behind_namesakes(&self) -> Read<Vec<Returning>> {
+    fn pods_behind_namesakes(&self) -> Read<Vec<Start>> {
         let mut found = Vec::new();
         let Some(kind) = self.inputs.catalog.by_resource(PODS) else {
             return Ok(found);
@@ -146,72 +115,74 @@ impl Planner<'_> {
                 continue;
             };
             if !self.inputs.is_left_to_controller(kind, &was) {
-                let how = Return::Whole;
-                let workload = Workload::of(kind, key, was);
-                found.extend(workload.map(|workload| Returning { workload, how }));
+                found.extend(Start::of(kind, key, was, None));
             }
         }
         Ok(found)
     }
 
-    fn predecessors(&self, finder: &mut Finder, returning: &Returning) -> Read<Predecessors> {
-        let workload = &returning.workload;
-        let mut found = Predecessors::default();
+    /// Asks the question about each pod of the namespace. Returns the expectations that the pods which the workload takes over still run.
+    fn examine(
+        &self,
+        finder: &mut Finder,
+        start: &Start,
+        obstacles: &mut Vec<Obstacle>,
+    ) -> Read<Vec<Expectation>> {
+        let key = &start.workload.key;
+        let pods = finder.in_namespace(&key.namespace)?;
+        let known = obstacles.len();
+        let mut expectations = Vec::new();
 
-        for pod in finder.in_namespace(&workload.key.namespace)?.iter() {
-            let mut shared = pod.storage.iter().filter(|it| workload.writes_to(it));
-            let Some(storage) = shared.find(|it| self.is_predecessor(returning, pod, it)) else {
-                continue;
+        for pod in pods.iter() {
+            match self.question().answer(start, pod, &pods)? {
+                None | Some((Answer::Safe, _)) => {}
+                Some((Answer::SafeWhileRunning, _)) => expectations.extend(pod.expectations(key)),
+                Some((answer, storage)) => {
+                    let hold = pod.hold(self.inputs, key, storage);
+                    obstacles.push(Obstacle { answer, hold });
+                }
+            }
+        }
+
+        let is_held = obstacles[known..]
+            .iter()
+            .any(|it| it.answer == Answer::Wait);
+        if !is_held && let Some(hold) = self.question().hold_by_replica_set(start)? {
+            let answer = Answer::Wait;
+            obstacles.push(Obstacle { answer, hold });
+        }
+        Ok(expectations)
+    }
+
+    fn note_obstacles(&mut self, obstacles: Vec<Obstacle>) {
+        // Two workloads that swap their storage would wait for each other.
+        let awaits_rollout = |it: &&Obstacle| matches!(it.answer, Answer::WaitForRollout(_));
+        let waiting = obstacles.iter().filter(awaits_rollout);
+        let waiting = BTreeSet::from_iter(waiting.map(|it| it.hold.workload.clone()));
+
+        for Obstacle { answer, hold } in obstacles {
+            let key = hold.workload.clone();
+            let must_ask = match &answer {
+                Answer::Ask => true,
+                Answer::WaitForRollout(other) => waiting.contains(other),
+                Answer::Wait | Answer::Safe | Answer::SafeWhileRunning => false,
             };
-            if pod.is_being_deleted {
-                let hold = pod.hold(self.inputs, &workload.key, storage);
-                found.holds.push(hold);
-            } else {
-                found.expectations.extend(pod.expectations(&workload.key));
+            if !must_ask {
+                self.note(&key, Reason::Held(Box::new(hold)));
+                continue;
             }
-        }
-        Ok(found)
-    }
 
-    /// Whether the workload would start a pod in place of this one, and not wait for it by itself.
-    fn is_predecessor(&self, returning: &Returning, pod: &WritingPod, shared: &Storage) -> bool {
-        let workload = &returning.workload;
-        let is_own =
-            pod.object.key == workload.key || pod.ancestors.iter().any(|it| it.key == workload.key);
-
-        if workload.is_custom() {
-            let mut owners = pod.ancestors.iter();
-            return is_own && !owners.any(|it| it.key.resource == STATEFUL_SETS);
+            let stance = if self.inputs.answers.reverts(&key) {
+                Stance::Accepted
+            } else {
+                Stance::Asked
+            };
+            let beside = Box::new(SecondWriter {
+                pod: hold.pod,
+                storage: hold.storage,
+            });
+            self.note(&key, Reason::SecondWriter { beside, stance });
         }
-        if workload.needs_name_of(&pod.object.key) {
-            return false;
-        }
-        if returning.how == Return::Template {
-            return is_own && self.has_template_of(workload, pod);
-        }
-
-        let is_selected = workload
-            .selector
-            .as_ref()
-            .is_some_and(|selector| selector.matches(&pod.labels));
-        // Unrelated workloads often mount one path, so there the other one must have taken this one's place since the moment.
-        let has_handed_over = match shared {
-            Storage::Claim(_) => pod.has_ended,
-            Storage::HostPath(_) | Storage::Nfs { .. } => pod.has_ended && pod.is_newer,
-        };
-        is_own || is_selected || has_handed_over
-    }
-
-    /// Whether the pod's ReplicaSet is the Deployment's current one, and so no part of its history.
-    fn has_template_of(&self, deployment: &Workload, pod: &WritingPod) -> bool {
-        let Some(kind) = self.inputs.catalog.by_resource(DEPLOYMENTS) else {
-            return false;
-        };
-        let hooks = kind.strategy.restore();
-        pod.ancestors.first().is_some_and(|set| {
-            set.key.resource == REPLICA_SETS
-                && !hooks.is_history(&deployment.object, &set.object, 0)
-        })
     }
 
     /// Takes out the steps of the held workloads and of their parts, and those that only give a dependent its reference to one of them.

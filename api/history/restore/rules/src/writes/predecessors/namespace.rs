@@ -61,7 +61,8 @@ impl Planner<'_> {
         let kind = self.inputs.catalog.by_resource(&key.resource)?;
         let workload = Workload::of(kind, key, owner.to_value())?;
         let waits = workload.object["spec"]["podReplacementPolicy"] == "Failed";
-        let shares = pod.storage.iter().any(|it| workload.writes_to(it));
+        let mut shared = pod.storage.iter().filter(|it| workload.writes_to(it));
+        let shares = shared.any(|it| self.question().takes_one_writer(&workload, it));
         (shares && !waits).then(|| (kind.clone(), owner))
     }
 

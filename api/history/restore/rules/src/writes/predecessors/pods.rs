@@ -1,4 +1,4 @@
-//! Finds the pods that may be writing to storage that takes only one writer, with their owners, and tells which of them are being deleted.
+//! Finds the pods that may be writing to lasting storage, with their owners, and tells which of them are being deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -19,7 +19,6 @@ use crate::finalizers;
 use crate::hold::{Hold, Shutdown};
 use crate::inputs::Inputs;
 use crate::step::{Action, Step};
-use crate::volumes::CLAIMS;
 use past::Moment;
 use past::Read;
 use past::owners::{self, MAX_ANCESTORS, Owner};
@@ -37,8 +36,6 @@ pub struct WritingPod {
     pub is_being_deleted: bool,
     /// The last of its ancestors, or a pod without any, is being deleted or wants no pods.
     pub has_ended: bool,
-    /// That object was absent at the moment, or wanted no pods.
-    pub is_newer: bool,
 }
 
 pub struct Ancestor {
@@ -52,8 +49,22 @@ pub struct Ancestor {
 }
 
 impl WritingPod {
+    /// The last of its ancestors, or the pod itself.
+    pub fn root(&self) -> &Key {
+        self.ancestors.last().map_or(&self.object.key, |it| &it.key)
+    }
+
+    /// Whether the key is its own, or that of an ancestor.
+    pub fn belongs_to(&self, key: &Key) -> bool {
+        self.object.key == *key || self.ancestors.iter().any(|it| it.key == *key)
+    }
+
+    pub fn node(&self) -> Key {
+        Key::new(NODES, "", self.object.node.clone())
+    }
+
     pub fn hold(&self, inputs: &Inputs, workload: &Key, storage: &Storage) -> Hold {
-        let node = Key::new(NODES, "", self.object.node.clone());
+        let node = self.node();
         Hold {
             workload: workload.clone(),
             pod: self.object.key.clone(),
@@ -154,8 +165,7 @@ impl<'a> Finder<'a> {
             return Ok(None);
         }
 
-        let mut storage = Pod::parse(&value).map(lasting_storage).unwrap_or_default();
-        storage.retain(|it| self.takes_one_writer(&object.key, it));
+        let storage = Pod::parse(&value).map(lasting_storage).unwrap_or_default();
         if storage.is_empty() {
             return Ok(None);
         }
@@ -169,7 +179,6 @@ impl<'a> Finder<'a> {
             || ancestors.iter().any(|it| it.deletes_pods);
         let root = ancestors.last();
         let has_ended = root.map_or(is_being_deleted, |it| it.deletes_pods);
-        let is_newer = has_ended && self.is_newer(root.map_or(&object.key, |it| &it.key))?;
         Ok(Some(WritingPod {
             labels: value["metadata"]["labels"].clone(),
             object,
@@ -177,24 +186,7 @@ impl<'a> Finder<'a> {
             ancestors,
             is_being_deleted,
             has_ended,
-            is_newer,
         }))
-    }
-
-    fn takes_one_writer(&self, pod: &Key, storage: &Storage) -> bool {
-        let Storage::Claim(name) = storage else {
-            return true;
-        };
-        let key = Key::new(CLAIMS, pod.namespace.clone(), name.as_str());
-        let claim = self.inputs.view.get(&key).or(self.after.get(&key));
-        claim.is_none_or(|claim| {
-            !items(&claim.to_value()["spec"]["accessModes"]).contains(&"ReadWriteMany".into())
-        })
-    }
-
-    fn is_newer(&self, key: &Key) -> Read<bool> {
-        let was = self.inputs.moment.alive(key)?;
-        Ok(was.is_none_or(|was| stops_pods(key, &was.to_value())))
     }
 
     fn ancestors_of(&mut self, pod: &Value) -> Read<Vec<Rc<Ancestor>>> {

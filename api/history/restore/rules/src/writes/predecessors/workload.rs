@@ -9,6 +9,7 @@ use types::pod::storage::{self, Storage};
 use types::pod::{ClaimVolume, Pod, Volume};
 use types::selector::LabelSelector;
 
+use super::pods::WritingPod;
 use crate::adoption::selector_of;
 use past::set_claims::{self, STATEFUL_SETS};
 
@@ -17,13 +18,13 @@ pub const REPLICA_SETS: &str = "apps/replicasets";
 pub const DAEMON_SETS: &str = "apps/daemonsets";
 pub const REPLICATION_CONTROLLERS: &str = "replicationcontrollers";
 pub const JOBS: &str = "batch/jobs";
-const CRON_JOBS: &str = "batch/cronjobs";
+pub const CRON_JOBS: &str = "batch/cronjobs";
 
 /// An object that starts pods, or is one.
 pub struct Workload {
     pub key: Key,
     pub object: Value,
-    pub selector: Option<LabelSelector>,
+    selector: Option<LabelSelector>,
     /// None for a custom resource, whose operator presumably gives a new pod the storage of the old one.
     storage: Option<Vec<Storage>>,
 }
@@ -51,6 +52,41 @@ impl Workload {
         self.storage.is_none()
     }
 
+    /// Whether it runs one pod at a time. Not for a custom resource.
+    pub fn has_one_replica(&self) -> bool {
+        let spec = &self.object["spec"];
+        let count = match &*self.key.resource {
+            JOBS => &spec["parallelism"],
+            CRON_JOBS => &spec["jobTemplate"]["spec"]["parallelism"],
+            _ => &spec["replicas"],
+        };
+        count.as_i64().is_none_or(|count| count <= 1)
+    }
+
+    pub fn pod_spec(&self) -> &Value {
+        let path = template_path(&self.key.resource).unwrap_or_default();
+        &self.object.pointer(path).unwrap_or(&Value::Null)["spec"]
+    }
+
+    pub fn selects_labels(&self, labels: &Value) -> bool {
+        self.selector.as_ref().is_some_and(|it| it.matches(labels))
+    }
+
+    pub fn selects(&self, pod: &WritingPod) -> bool {
+        self.selects_labels(&pod.labels)
+    }
+
+    /// Whether it selects a pod that has no owner, or that a Deployment gets through an orphaned ReplicaSet.
+    pub fn adopts(&self, pod: &WritingPod) -> bool {
+        let is_deployment = self.key.resource == DEPLOYMENTS;
+        let is_orphan = match &pod.ancestors[..] {
+            [] => !is_deployment || pod.labels["pod-template-hash"].is_string(),
+            [set] => is_deployment && set.key.resource == REPLICA_SETS,
+            _ => false,
+        };
+        is_orphan && self.selects(pod)
+    }
+
     pub fn writes_to(&self, other: &Storage) -> bool {
         let Some(storage) = &self.storage else {
             return true;
@@ -74,6 +110,15 @@ impl Workload {
     }
 }
 
+/// Whether it is a pod, or a built-in kind with a pod template.
+pub fn has_pod_spec(key: &Key) -> bool {
+    key.resource == PODS || template_path(&key.resource).is_some()
+}
+
+pub fn is_paused(deployment: &Value) -> bool {
+    deployment["spec"]["paused"] == true
+}
+
 /// Whether the object's controller deletes all its pods.
 pub fn stops_pods(key: &Key, object: &Value) -> bool {
     let spec = &object["spec"];
@@ -86,7 +131,7 @@ pub fn stops_pods(key: &Key, object: &Value) -> bool {
     }
 }
 
-fn starts_pods(key: &Key, object: &Value) -> bool {
+pub fn starts_pods(key: &Key, object: &Value) -> bool {
     let is = |name| {
         conditions::find(&object["status"], name).is_some_and(|found| found["status"] == "True")
     };
@@ -102,7 +147,7 @@ fn starts_pods(key: &Key, object: &Value) -> bool {
 }
 
 /// A claim template counts as a claim whose name lacks the ordinal.
-fn written_by_pods(key: &Key, object: &Value) -> Option<Vec<Storage>> {
+pub fn written_by_pods(key: &Key, object: &Value) -> Option<Vec<Storage>> {
     let template = object.pointer(template_path(&key.resource).unwrap_or_default())?;
     let mut pod = Pod::parse(template).ok()?;
 
