@@ -1,4 +1,4 @@
-//! `reckon apply --atomic`: a directory becomes one event, or nothing does and every error is reported.
+//! `reckon apply`: a directory becomes one event, or nothing does and every error is reported.
 
 use std::fs;
 
@@ -59,7 +59,6 @@ fn a_directory_is_applied_as_one_event_or_not_at_all() {
     write("README.md", "not a manifest");
     let apply = [
         "apply",
-        "--atomic",
         "-n",
         "shop",
         "-R",

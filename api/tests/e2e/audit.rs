@@ -203,7 +203,13 @@ impl Drop for Follower {
 fn check_follow(cluster: &Cluster) {
     let path = cluster.path("followed");
     let follower = Command::new(reckon())
-        .args(["history", "--follow", "--user=admin", "--verb=create"])
+        .args([
+            "history",
+            "--follow",
+            "--user=admin",
+            "--verb=create",
+            "--namespace=default",
+        ])
         .env("KUBECONFIG", cluster.kubeconfig())
         .stdout(File::create(&path).unwrap())
         .spawn();

@@ -136,7 +136,14 @@ fn a_cluster_as_of_a_moment() {
     let directory = directory.to_string_lossy().into_owned();
     let at = moment.to_string();
     let restore = |more: &[&str]| {
-        let arguments = ["restore", "--from", &url, "--data-dir", &directory];
+        let arguments = [
+            "recover",
+            "--without-nodes",
+            "--from",
+            &url,
+            "--data-dir",
+            &directory,
+        ];
         cluster.reckon(&[&arguments[..], more].concat())
     };
     for (more, part) in [
@@ -294,7 +301,7 @@ fn verifying_breaks_off(url: &str, place: &Path) {
 fn breaks_off(url: &str, directory: &Path) {
     let restore = || {
         let mut command = Command::new(reckon());
-        command.args(["restore", "--from", url, "--data-dir"]);
+        command.args(["recover", "--without-nodes", "--from", url, "--data-dir"]);
         command.arg(directory);
         interrupted(&mut command, || directory.join("restored").exists())
     };
@@ -325,7 +332,7 @@ fn its_backup_lies_beside(cluster: &Cluster, url: &str, old: &Value, of_old: &Va
         .collect();
     assert_eq!(there, BTreeSet::from(both), "{listed}");
 
-    let planned = cluster.reckon_json(&["restore", "--from", url, "--dry-run"]);
+    let planned = cluster.reckon_json(&["recover", "--without-nodes", "--from", url, "--dry-run"]);
     assert_eq!(
         planned["before"], made["cluster"],
         "the descendant is the default"
@@ -416,7 +423,14 @@ fn a_moment_from_before_a_gap() {
     let directory = directory.to_string_lossy().into_owned();
     let restore = |at: u64| {
         let at = at.to_string();
-        let arguments = ["restore", "--from", &url, "--data-dir", &directory];
+        let arguments = [
+            "recover",
+            "--without-nodes",
+            "--from",
+            &url,
+            "--data-dir",
+            &directory,
+        ];
         cluster.reckon(&[&arguments[..], &["--at", &at]].concat())
     };
     let output = restore(before + 1);

@@ -140,7 +140,7 @@ fn a_definition_is_served_deleted_and_restored() {
     std::fs::remove_dir_all(cluster.path("")).unwrap();
     let directory = cluster.path("server-1");
     let line = format!(
-        "restore --from {backup} --at {full} --data-dir {}",
+        "recover --without-nodes --from {backup} --at {full} --data-dir {}",
         directory.display()
     );
     reckon(&cluster, &line, true);

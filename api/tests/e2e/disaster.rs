@@ -311,8 +311,13 @@ fn a_replaced_recovery_key_follows_a_new_ca_and_a_recovery_from_disk() {
         "is not a recovery key",
     );
     let from = ["--from", url, "--recovery-key-file", &new];
-    let restored =
-        cluster.reckon_json(&[&["restore", "--data-dir", &recovered][..], &from].concat());
+    let restored = cluster.reckon_json(
+        &[
+            &["recover", "--without-nodes", "--data-dir", &recovered][..],
+            &from,
+        ]
+        .concat(),
+    );
     assert_eq!(restored["before"], made["cluster"]);
     for file in ["pki/ca.crt", "pki/ca.key", "pki/secrets.key"] {
         let found = fs::read(Path::new(&recovered).join(file)).unwrap();
@@ -392,7 +397,8 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
     for (data_dir, servers) in [(root.clone(), "3"), (root.join("server-1"), "1")] {
         fs::remove_dir_all(&root).unwrap();
         let restore = [
-            "restore",
+            "recover",
+            "--without-nodes",
             "--from",
             &url,
             "--data-dir",

@@ -44,7 +44,7 @@ fn it_serves_nobody_and_is_replaced_under_an_empty_directory() {
     let manifest = cluster.path("maps.yaml");
     let documents = (0..20).map(|number| map(number).to_string());
     std::fs::write(&manifest, Vec::from_iter(documents).join("\n---\n")).unwrap();
-    let applied = cluster.reckon(&["apply", "--atomic", "-f", manifest.to_str().unwrap()]);
+    let applied = cluster.reckon(&["apply", "-f", manifest.to_str().unwrap()]);
     assert!(applied.status.success(), "{}", said_by(&applied));
     cluster.wait_until_level();
     first.kill_9();

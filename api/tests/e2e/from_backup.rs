@@ -174,13 +174,20 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
             .path(&format!("new-{}", flags.len()))
             .display()
             .to_string();
-        let arguments = ["restore", "--from", &url, "--data-dir", &directory];
+        let arguments = [
+            "recover",
+            "--without-nodes",
+            "--from",
+            &url,
+            "--data-dir",
+            &directory,
+        ];
         assert_eq!(
             &cluster.reckon_json(&[&arguments, flags].concat())["base"],
             expected
         );
     }
-    for command in ["restore --dry-run", "fork --at 900000"] {
+    for command in ["recover --dry-run", "fork --at 900000"] {
         let said = on_terminal(&cluster, &format!("{command} --from {url}"), "");
         assert!(said.contains("Scanning the backup"), "{said}");
     }
@@ -223,7 +230,14 @@ fn full_release_0_1_reads_an_archive_with_a_new_base() {
     );
     let directory = |name: &str| cluster.path(name).display().to_string();
     let old = by_release(&["restore", "--from", &url, "--data-dir", &directory("old")]);
-    let new = cluster.reckon_json(&["restore", "--from", &url, "--data-dir", &directory("new")]);
+    let new = cluster.reckon_json(&[
+        "recover",
+        "--without-nodes",
+        "--from",
+        &url,
+        "--data-dir",
+        &directory("new"),
+    ]);
     assert_eq!(
         (&old["beforeDigest"], &new["beforeDigest"]),
         (&end["digest"], &end["digest"])

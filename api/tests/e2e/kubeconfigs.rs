@@ -172,11 +172,8 @@ fn commands_take_the_kubeconfigs_that_kubectl_takes() {
     fs::create_dir(folder.path().join(".kube")).unwrap();
     fs::write(folder.path().join(".kube/config"), plain).unwrap();
     let mut fallback = site.reckon(&["status"]);
-    // A server on this machine has a kubeconfig that comes first.
-    if !Path::new("/var/lib/reckon/admin.kubeconfig").exists() {
-        let output = run(fallback.env("KUBECONFIG", ""), "");
-        assert!(output.status.success(), "{}", said_by(&output));
-    }
+    let output = run(fallback.env("KUBECONFIG", ""), "");
+    assert!(output.status.success(), "{}", said_by(&output));
     cluster.stop();
 }
 

@@ -286,7 +286,7 @@ fn full_events_and_leases_may_go_before_the_rest() {
     let (at, since) = (then.to_string(), (then + 1).to_string());
     for command in [
         ["restore", "--at", &at, "-n", "default"],
-        ["restore", "--at", &at, "-l", "!absent"],
+        ["restore", "--at", &at, "-A", "--selector=!absent"],
         ["undo", "--user", "admin", "--since", &since],
     ] {
         let plan = cluster.reckon_json(&[&command[..], &["--dry-run"]].concat());

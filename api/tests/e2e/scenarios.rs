@@ -61,6 +61,10 @@ scenarios! {
     why_names_the_refusal_of_a_deployments_pods: "why-refused-pods.sh" with simulated_nodes;
     history_folds_an_operators_lease_renewals: "operator-noise.sh" with simulated_nodes;
 
+    commands_use_the_kubeconfig_of_kubectl: "kubectl-comes-first.sh" with simulated_nodes;
+    every_answer_names_its_namespace: "answers-name-their-namespace.sh" with simulated_nodes;
+    a_plan_has_the_conflicts_of_an_apply: "plan-shows-conflicts.sh" with simulated_nodes;
+
     yaml_aliases_count_towards_the_size_limit: "apply-aliases.sh" with limited_memory;
     an_auditor_gets_no_secret_from_an_annotation: "secret-annotation.sh" with limited_memory;
     a_reused_namespace_hides_its_predecessors_history: "reused-namespace.sh" with limited_memory;
@@ -92,6 +96,19 @@ fn a_restore_cancels_the_deletion_of_a_namespace() {
     ] {
         assert!(said.contains(part), "{said}");
     }
+}
+
+#[test]
+#[ignore = "system"]
+fn backup_commands_read_the_clusters_archive() {
+    let archive = tempfile::tempdir().unwrap();
+    let flag = format!("--archive=file://{}", archive.path().display());
+    let cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--servers=1", &flag],
+    });
+    pass(cluster, "default-archive.sh");
 }
 
 #[test]

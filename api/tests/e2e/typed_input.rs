@@ -128,7 +128,11 @@ fn check_blame_and_diff(cluster: &Cluster, from: &str) {
         &format!("diff secrets -A --since {from} --summary"),
         true,
     );
-    assert_eq!(summary, "exit status: 0: updated     secrets/default/s\n");
+    let summary = Vec::from_iter(summary.lines());
+    assert!(
+        matches!(summary[..], ["exit status: 0: updated     secrets/default/s", scope] if scope.ends_with(", in all namespaces.")),
+        "{summary:?}"
+    );
 }
 
 fn check_times(cluster: &Cluster) {

@@ -28,7 +28,7 @@ with start(sys.argv[1], [{"level": "None"}]) as peer:
     peer.source.run("kubectl create configmap settings")
     wait_until("the change arrives", lambda: mirror.get("/api/v1/namespaces/default/configmaps/settings"))
     shows(mirror, f"reckon history configmaps --user ann --since {began}", "^Nothing matches.*changes whose author is unknown")
-    shows(mirror, f"reckon history secrets --user ann --since {began}", NOTHING)
+    shows(mirror, f"reckon history secrets -n default --user ann --since {began}", NOTHING)
     shows(mirror, f"reckon history -A --credential JTI=1 --since {began}", "^Nothing matches.*the credentials of its source")
 
     mirror.run("reckon backup create --backup file://$PWD/backup")

@@ -93,7 +93,7 @@ class Trial:
         assert {name: plan["counts"][name] for name in real} == real, f"seed {SEED}: {given}: planned {plan}"
 
     def apply(self, manifest: Json) -> None:
-        self.compare("-f -", "apply --server-side --force-conflicts -f -", manifest)
+        self.compare("--force-conflicts -f -", "apply --server-side --force-conflicts -f -", manifest)
 
     def delete(self, name: str) -> None:
         self.compare(f"--delete {name}", f"delete {name}")

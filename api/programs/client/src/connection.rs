@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use crate::kubeconfig::default_paths;
+use crate::kubeconfig::{default_paths, own_paths};
 use crate::output::Format;
 use crate::rest::Client;
 
@@ -14,8 +14,8 @@ pub const DATA_DIR: &str = "/var/lib/reckon";
 /// What every command that talks to a cluster takes.
 #[derive(clap::Args)]
 pub struct Connection {
-    /// The kubeconfig file [default: the files in $KUBECONFIG, else admin.kubeconfig in ./reckon-data or /var/lib/reckon, else
-    /// ~/.kube/config]
+    /// The kubeconfig file [default: the files in $KUBECONFIG, else ~/.kube/config, else admin.kubeconfig in ./reckon-data or
+    /// /var/lib/reckon]
     #[arg(long, value_name = "FILE", global = true)]
     pub kubeconfig: Option<PathBuf>,
     /// The kubeconfig context to use [default: the current context]
@@ -50,21 +50,22 @@ impl Connection {
         } else {
             Default::default()
         };
-        if self.kubeconfig.is_none()
-            && let Some(note) = crate::kubeconfig::note_other_default(&paths, &kubeconfig)
-        {
-            crate::output::eprint_line(&note);
-        }
         self.overrides
             .apply(&mut kubeconfig, self.context.as_deref())?;
         crate::rest::transport::apply_proxy_variables(&mut kubeconfig);
         Ok(kubeconfig)
     }
 
-    /// The `pki/` directories beside the kubeconfigs, which a server's machine has.
+    /// The `pki/` directories beside the kubeconfigs, which a server's machine has. ~/.kube/config has none, so those beside Reckon's own
+    /// files follow. They may be another cluster's: the caller must check what it finds there.
     pub fn pki_directories(&self) -> Vec<PathBuf> {
-        let paths = self.paths().into_iter();
-        paths.map(|path| path.with_file_name("pki")).collect()
+        let mut paths = self.paths();
+        if self.kubeconfig.is_none() {
+            let mut own = own_paths(Path::new(DATA_DIR));
+            own.retain(|path| !paths.contains(path));
+            paths.extend(own);
+        }
+        Vec::from_iter(paths.iter().map(|path| path.with_file_name("pki")))
     }
 
     pub fn paths(&self) -> Vec<PathBuf> {

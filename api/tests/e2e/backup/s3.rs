@@ -160,7 +160,8 @@ fn an_archive_in_s3_follows_and_outlives_the_leader() {
     let directory = cluster.path("server-1").to_string_lossy().into_owned();
     fs::remove_dir_all(cluster.path("")).unwrap();
     let output = cluster.reckon(&[
-        "restore",
+        "recover",
+        "--without-nodes",
         "--from",
         url,
         "--data-dir",

@@ -60,7 +60,7 @@ fn full_a_large_entry_crosses_two_megabits_and_the_leader_stays() {
     for follower in [2, 3] {
         lab.host(follower).limit_bandwidth(2);
     }
-    lab.sh("reckon apply --atomic -f large.json");
+    lab.sh("reckon apply -f large.json");
     let revision = write_large(&lab, 1);
     for follower in [2, 3] {
         wait_for_revision(&lab, follower, revision);

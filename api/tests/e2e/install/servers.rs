@@ -235,7 +235,9 @@ fn a_restored_or_recovered_directory_starts_with_the_usual_command() {
     site.wait_for_kubectl(&format!("get configmaps {}", admin_of(2)), "kept");
     second.stop(Signal::SIGKILL);
 
-    stdout(site.run(&format!("restore --from {backup} --data-dir restored")));
+    stdout(site.run(&format!(
+        "recover --without-nodes --from {backup} --data-dir restored"
+    )));
     fs::create_dir(site.path("restored/pki")).unwrap();
     for file in ["pki/ca.crt", "pki/ca.key"] {
         fs::copy(

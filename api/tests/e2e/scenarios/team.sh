@@ -13,3 +13,11 @@ grant() {
     for role; do k create rolebinding "$role" --clusterrole "$role" --user team >/dev/null; done
 }
 wrong() { echo "WRONG: $*"; exit 1; }
+# succeeds REGEX COMMAND...: the command exits with 0, and its output matches.
+succeeds() { exits 0 "$@"; }
+# exits CODE REGEX COMMAND...
+exits() {
+    local said code=0
+    said=$("${@:3}" 2>&1) || code=$?
+    [[ $code == "$1" && $said =~ $2 ]] || wrong "${*:3}: expected exit code $1 and /$2/, got $code: $said"
+}

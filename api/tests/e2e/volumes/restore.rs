@@ -229,7 +229,15 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     let removed = Command::new("rm").arg("-r").arg(&server).status();
     assert!(removed.unwrap().success());
     let mut command = Command::new(reckon());
-    command.args(["restore", "--from", &url, "--at", &moment, "--data-dir"]);
+    command.args([
+        "recover",
+        "--without-nodes",
+        "--from",
+        &url,
+        "--at",
+        &moment,
+        "--data-dir",
+    ]);
     let said = said_by(&command.arg(&server).output().unwrap());
     assert!(said.contains(&format!("Retain: {}.", later.0)), "{said}");
     cluster.up();

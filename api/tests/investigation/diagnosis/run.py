@@ -191,7 +191,7 @@ def stage(case: Case, shell: Shell, undo: bool) -> dict[str, str]:
     [(key, change)] = case.change.items()
     changed = manifest(key, merge(objects.get(key), change)) if change else ""
     with ONE_PLAN:
-        code, plan = shell.run("reckon plan -n $NS " + ("-f -" if change else f"--delete {key.lower()}"), author, changed)
+        code, plan = shell.run("reckon plan -n $NS " + ("--force-conflicts -f -" if change else f"--delete {key.lower()}"), author, changed)
     result |= {"plan": {0: "warning" if re.search("^warning", plan, re.MULTILINE) else "nothing", 4: "problem"}.get(code, "error")}
     shell.must(apply if change else f"kubectl delete {key}", author, changed)
     shell.must(NOISE_AFTER, "bystander")

@@ -1,4 +1,4 @@
-//! Takes up what `reckon restore --backup` wrote into the data directory, or into its `server-1/`.
+//! Takes up what `reckon recover` wrote into the data directory, or into its `server-1/`.
 //!
 //! A restored cluster starts with server 1 alone, and the others join it. Restored data that cannot be taken up is an error, because an
 //! empty cluster beside it would look like a restore that lost everything.

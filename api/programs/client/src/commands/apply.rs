@@ -1,4 +1,4 @@
-//! `reckon apply --atomic`: applies a set of manifests as one event, or not at all.
+//! `reckon apply`: applies a set of manifests as one event, or not at all.
 
 mod wait;
 
@@ -23,15 +23,15 @@ const EXTENSIONS: [&str; 3] = ["json", "yaml", "yml"];
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon apply --atomic -f manifests/ -R
-  reckon apply --atomic -k overlays/prod --dry-run
-  reckon apply --atomic -f release.yaml --wait 5m --undo-on-failure
+  reckon apply -f manifests/ -R
+  reckon apply -k overlays/prod --dry-run
+  reckon apply -f release.yaml --wait 5m --undo-on-failure
 
 The objects are merged as by 'kubectl apply --server-side', in any order. If one is refused, nothing is written and every error is listed.")]
 pub struct Args {
-    /// Apply all objects as one event, or none. Required; without it, use kubectl
-    #[arg(long, required = true)]
-    atomic: bool,
+    /// Has no effect, because every apply is atomic
+    #[arg(long = "atomic", hide = true)]
+    _atomic: bool,
     /// A YAML or JSON file, a directory of them, or - for standard input; may be repeated
     #[arg(
         short,

@@ -44,40 +44,17 @@ pub struct SourceArgs {
     pub kms_endpoint: Option<String>,
 }
 
-/// The arguments that make it a restore into a running cluster. The flags that conflict with them create a new cluster.
-/// They are released, and hidden in favour of `reckon recover`.
-const LIVE: [&str; 2] = ["object", "namespace"];
-
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct RestoreFlags {
     /// Restore a namespace or objects from the backup at this URL
-    #[arg(
-        long = "backup",
-        alias = "from",
-        value_name = "URL",
-        requires = "destination",
-        conflicts_with = "all_namespaces"
-    )]
+    #[arg(long = "backup", alias = "from", value_name = "URL")]
     pub from: Option<String>,
-    /// With --backup: the data directory to create for the new cluster's first server
-    #[arg(long, value_name = "DIR", requires = "from", conflicts_with_all = LIVE, hide = true)]
-    pub data_dir: Option<PathBuf>,
     /// With --backup: the id of the cluster to restore, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]
     pub cluster: Option<Uuid>,
-    /// With --backup: the number of revisions to skip, because the old cluster may have issued more than were backed up
-    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from", conflicts_with_all = LIVE, hide = true)]
-    pub revision_gap: u64,
-    /// With --backup: keep Nodes and pods, so that the agents adopt their running containers. The same as 'reckon recover'
-    #[arg(long, requires = "from", conflicts_with_all = LIVE, hide = true)]
-    pub keep_workloads: bool,
-    /// With --backup: also load the history before the newest base that precedes the moment, which takes longer
-    #[arg(long, requires = "from", conflicts_with_all = LIVE, hide = true)]
-    pub full_history: bool,
-    /// With --backup: the file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
-    #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = LIVE, hide = true)]
-    pub passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) recovery: RecoveryFlags,
     /// The recovery key, which unlocks the CA, the Secrets and the servers' settings in the backup
     #[arg(long, value_name = "FILE", requires = "from")]
     pub recovery_key_file: Option<PathBuf>,
@@ -90,4 +67,31 @@ pub struct RestoreFlags {
     /// With --backup: if the key of the backup's Secrets is lost, restore everything else
     #[arg(long, requires = "from")]
     pub without_secrets: bool,
+}
+
+// `restore` parses these flags of `recover` only to refuse them with the name of that command.
+#[derive(clap::Args, Default, PartialEq)]
+#[group(skip)]
+pub(super) struct RecoveryFlags {
+    /// See 'reckon recover'
+    #[arg(long, requires = "from", hide = true)]
+    data_dir: Option<PathBuf>,
+    /// See 'reckon recover'
+    #[arg(long, requires = "from", hide = true)]
+    revision_gap: Option<u64>,
+    /// See 'reckon recover'
+    #[arg(long, requires = "from", hide = true)]
+    keep_workloads: bool,
+    /// See 'reckon recover'
+    #[arg(long, requires = "from", hide = true)]
+    full_history: bool,
+    /// See 'reckon recover'
+    #[arg(long, requires = "from", hide = true)]
+    passphrase_file: Option<PathBuf>,
+}
+
+impl RecoveryFlags {
+    pub(super) fn is_given(&self) -> bool {
+        *self != Self::default()
+    }
 }

@@ -106,7 +106,7 @@ async fn export(
             return Ok(Err(error));
         }
         let Some(token) = page.token else {
-            unseen::print_with_coverage(coverage.as_ref(), &outside);
+            unseen::print_with_scope(&search.scope, coverage.as_ref(), &outside);
             return Ok(writer.finish());
         };
         let next = search.page("oldest", MAX_PAGE, Some(&token)).await;

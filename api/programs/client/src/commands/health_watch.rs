@@ -91,7 +91,7 @@ pub fn report(faults: &Faults) -> Result<()> {
         .iter()
         .any(|it| it.state != HealthState::AsAsked)
     {
-        output::write(&why::diagnosis::faults(faults))?;
+        output::write(&why::diagnosis::faults(faults, None))?;
         output::line("");
     } else {
         unseen::print(&faults.unseen);

@@ -36,13 +36,14 @@ Examples:
   reckon history deployment/web
   reckon history deployments -n shop --field spec.replicas
   reckon history -n shop --verb delete --since yesterday --until today
-  reckon history -A --user alice --since 2026-11-21T08:00:00Z --until 2026-11-21T12:00:00Z
+  reckon history --user alice --since 2026-11-21T08:00:00Z --until 2026-11-21T12:00:00Z
   reckon history -A --since 10m --follow
   reckon history --commit 4f2a9c1
   reckon history secret/db --verb read
   reckon history deployment/web --backup s3://backups/reckon
 
-Without -n or -A, the namespace is that of the kubeconfig context, or 'default'. Changes are listed oldest first. A deleted object keeps its \
+Without -n or -A, the namespace is that of the kubeconfig context, or 'default', but --user, --credential and --commit search all \
+namespaces. Changes are listed oldest first. A deleted object keeps its \
 history. By default only the newest 10,000 changes are listed: use --limit to change that number, and --before to page through older changes.
 
 With -o and one object but no filter, every change is listed and Secrets are not masked.")]
@@ -147,12 +148,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         output::write(&output::csv(CSV.map(|column| column.name), rows)?)?;
         let folded = table.folded(listing.folded);
         folded.lines().for_each(output::eprint_line);
-        note_older(&args, &listing, limit);
+        note_older(&args, &search, &listing, limit);
         return Ok(ExitCode::SUCCESS);
     }
     let value = json!({"items": listing.items, "before": listing.older, "folded": listing.folded});
     let value = unseen::with_coverage(value, listing.coverage.as_ref(), &listing.unseen);
-    output::print(format, &value, || {
+    output::print(format, &search.scope.label(&value), || {
         table.rows(&listing.items) + &table.folded(listing.folded)
     })?;
     if format.is_none() && listing.is_empty() && args.search.commit.is_none() {
@@ -164,7 +165,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             "Nothing matches in the part of history that was seen."
         });
     }
-    note_older(&args, &listing, limit);
+    note_older(&args, &search, &listing, limit);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -180,7 +181,7 @@ async fn follow(
     let mut cursor = cursor::Cursor::open(args.cursor_file.as_deref(), search).await?;
     if cursor.token().is_empty() {
         let listing = newest(search, limit).await?;
-        note_older(args, &listing, limit);
+        note_older(args, search, &listing, limit);
         (folded, unseen) = (listing.folded, listing.unseen);
         print_followed(format, &mut table, &listing.items, &mut folded)?;
         cursor.advance(Some(format!(
@@ -188,6 +189,9 @@ async fn follow(
             listing.revision + 1,
             listing.revision
         )))?;
+    } else if format.is_none() {
+        output::eprint_line(&format!("Resuming the search {}.", search.scope));
+        unseen::print(&search.unseen);
     }
     let start = cursor.token().to_owned();
     let mut show = |page: ChangePage<Received<Change>>| {
@@ -232,17 +236,17 @@ async fn object_history(
         }
     }
     if listing.is_empty() {
-        note_older(args, &listing, limit);
+        note_older(args, search, &listing, limit);
         bail!("no history found for {target}");
     }
 
     let value = json!({"items": listing.items, "before": listing.older});
     let value = unseen::with_coverage(value, listing.coverage.as_ref(), &listing.unseen);
-    output::print(format, &value, || {
+    output::print(format, &search.scope.label(&value), || {
         let mut table = Table::for_stdout(Scope::Object).wide(args.wide);
         table.rows(&listing.items) + &table.folded(listing.folded)
     })?;
-    note_older(args, &listing, limit);
+    note_older(args, search, &listing, limit);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -272,7 +276,10 @@ async fn coverage_only(search: &Search<'_>) -> Result<Listing> {
 }
 
 async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
-    let mut listing = Listing::default();
+    let mut listing = Listing {
+        unseen: search.unseen.clone(),
+        ..Listing::default()
+    };
     let mut token = None;
     loop {
         let size = MAX_PAGE.min(limit - listing.items.len());
@@ -298,8 +305,8 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
 }
 
 /// Says what was searched, and what the listing leaves out.
-fn note_older(args: &Args, listing: &Listing, limit: usize) {
-    unseen::print_with_coverage(listing.coverage.as_ref(), &listing.unseen);
+fn note_older(args: &Args, search: &Search<'_>, listing: &Listing, limit: usize) {
+    unseen::print_with_scope(&search.scope, listing.coverage.as_ref(), &listing.unseen);
     match (listing.older, listing.horizon) {
         (Some(older), _) if args.limit.is_none() && limit == DEFAULT_LIMIT => {
             output::eprint_line(&format!(

@@ -33,6 +33,7 @@ pub mod resource;
 pub mod restore;
 pub mod retention;
 pub mod revocation;
+mod scope;
 mod scrub_note;
 pub mod search;
 pub mod secrets;

@@ -27,7 +27,7 @@ Examples:
   reckon plan -f policy.yaml --since 30d
 
 The server makes the change in a copy of the cluster, and lets its controllers run ahead. Nothing is written. The exit code is 4 if \
-there is a problem, such as a refusal or a pod that stays pending, and 5 if the plan reached a bound.")]
+there is a problem, such as a refusal, a conflict with another field manager or a pod that stays pending, and 5 if the plan reached a bound.")]
 #[command(group(clap::ArgGroup::new("change").args(["filenames", "kustomize", "delete", "drain", "lose"]).required(true).multiple(true)))]
 pub struct Args {
     /// Apply this YAML or JSON file, directory, or - for standard input; may be repeated
@@ -40,6 +40,10 @@ pub struct Args {
     /// Also read subdirectories
     #[arg(short = 'R', long)]
     recursive: bool,
+
+    /// Take over fields that other managers own, instead of reporting the conflicts
+    #[arg(long)]
+    force_conflicts: bool,
 
     /// The manager that owns the applied fields
     #[arg(long, value_name = "NAME", default_value = "kubectl")]
@@ -93,8 +97,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .as_deref()
         .or(client.namespace.as_deref())
         .unwrap_or("default");
+    // A check of the past only reads the files' policies, so it does not matter who owns the stored ones.
+    let force = args.force_conflicts || args.since.is_some();
     let path = format!(
-        "/reckon/v1/plan?fieldValidation=Strict&force=true&fieldManager={}&namespace={}",
+        "/reckon/v1/plan?fieldValidation=Strict&force={force}&fieldManager={}&namespace={}",
         escape(&args.field_manager),
         escape(namespace)
     );

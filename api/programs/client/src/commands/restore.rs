@@ -1,10 +1,10 @@
-//! `reckon restore`: returns objects of a running cluster to a state from its history or from a backup, or creates a new cluster from a
-//! backup. The full program reads the backups.
+//! `reckon restore`: returns objects of a running cluster to a state from its history or from a backup. The full program
+//! reads the backups.
 
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
-use protocol::RestoreRequest;
+use anyhow::{Result, bail, ensure};
+use protocol::{RestoreRequest, shell_quote};
 
 use crate::commands::backup_flags::RestoreFlags;
 use crate::commands::live_restore::{self, targets};
@@ -13,8 +13,6 @@ use crate::input;
 use crate::rest::Client;
 
 #[derive(clap::Args)]
-#[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
-#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["apply_to", "delete_volume_data", "exclude", "include_live_state", "selector", "without_status", "from_snapshots", "keep_user", "revert_user", "replace_claim", "run_finalizers", "keep", "revert", "restart", "wait"])))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
@@ -41,16 +39,16 @@ and uploads the objects, up to 64 MiB, to the running cluster.
 
 To create a new cluster from a backup, use 'reckon recover'.")]
 pub struct Args {
-    /// What to restore: KIND/NAME..., KIND NAME... or KIND[,KIND...] [default: all objects in the namespace, or in the cluster]
+    /// What to restore: KIND/NAME..., KIND NAME... or KIND[,KIND...] [default: all objects of -n or -A]
     #[arg(value_name = "KIND[/NAME]")]
     object: Vec<String>,
     /// Only the objects that have these labels, now or at the moment, such as app=web
     #[arg(short = 'l', long)]
     selector: Option<String>,
     /// The namespace to restore or, with KIND/NAME, the object's namespace
-    #[arg(short, long)]
+    #[arg(short, long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     namespace: Option<String>,
-    /// Restore the whole cluster, regardless of the namespace of the kubeconfig context
+    /// Restore the whole cluster, or the named kinds in all namespaces
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,
     /// The revision or time to restore to, such as 1042, 10m or 2026-11-21T08:00+01:00. A time of day needs an offset [default with
@@ -69,7 +67,7 @@ pub struct Args {
     pub backup: RestoreFlags,
     /// Show what would change, without changing anything
     #[arg(long)]
-    pub dry_run: bool,
+    dry_run: bool,
     #[command(flatten)]
     live: live_restore::Flags,
     #[command(flatten)]
@@ -78,15 +76,36 @@ pub struct Args {
 
 /// Restores from the cluster's own history.
 pub async fn run(args: Args) -> Result<ExitCode> {
+    args.check_scope()?;
     let client = args.connection.client()?;
     let request = args.request(&client).await?;
     args.send(&client, request).await
 }
 
 impl Args {
-    /// Whether an object or a namespace is named.
-    pub fn is_scoped(&self) -> bool {
-        !self.object.is_empty() || self.namespace.is_some()
+    /// Fails unless the arguments say what to restore. There is no default, because a restore deletes all that is newer in its scope.
+    pub fn check_scope(&self) -> Result<()> {
+        let is_named = !self.object.is_empty() || self.namespace.is_some();
+        if let Some(url) = &self.backup.from {
+            ensure!(
+                is_named && !self.all_namespaces && !self.backup.recovery.is_given(),
+                "'reckon restore --backup' writes objects, or a namespace with -n, into a running cluster. To create a new cluster from \
+                 the backup, use 'reckon recover --backup {}'",
+                shell_quote(url)
+            );
+        }
+        ensure!(
+            is_named || self.all_namespaces,
+            "specify what to restore: an object such as deployment/web, a namespace with -n, or the whole cluster with -A"
+        );
+
+        let words = targets::words(&self.object)?;
+        if self.all_namespaces
+            && let Some(named) = words.iter().find(|word| word.contains('/'))
+        {
+            bail!("'--all-namespaces' cannot be used with the object {named}");
+        }
+        Ok(())
     }
 
     /// The request for a running cluster, without a backup's objects.
@@ -107,9 +126,7 @@ impl Args {
         )
         .await?;
         if self.object.is_empty() || self.all_namespaces {
-            request.namespace = self
-                .whole_namespace(client.namespace.as_deref())?
-                .map(str::to_owned);
+            request.namespace = self.namespace.clone();
         }
         Ok(request)
     }
@@ -120,28 +137,10 @@ impl Args {
     }
 
     /// `--at` as a revision or an RFC 3339 time.
-    pub async fn moment(&self, client: Option<&Client>) -> Result<Option<String>> {
+    async fn moment(&self, client: Option<&Client>) -> Result<Option<String>> {
         match &self.at {
             Some(at) => input::time::for_writing(at, client).await.map(Some),
             None => Ok(None),
-        }
-    }
-
-    /// What to restore where no object is named; None: the cluster. Whoever has chosen a namespace for all commands does not expect this
-    /// one to go beyond it, and to delete what is new there.
-    fn whole_namespace(&self, of_context: Option<&str>) -> Result<Option<&str>> {
-        if let Some(named) = targets::words(&self.object)?
-            .iter()
-            .find(|word| word.contains('/'))
-        {
-            bail!("'--all-namespaces' cannot be used with the object {named}");
-        }
-        match (self.namespace.as_deref(), of_context) {
-            (None, Some(namespace)) if !self.all_namespaces => bail!(
-                "the kubeconfig context sets the namespace {namespace}: use '-n {namespace}' to restore that namespace, or \
-                 '--all-namespaces' to restore the whole cluster"
-            ),
-            (asked, _) => Ok(asked),
         }
     }
 }
@@ -151,66 +150,51 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_restored_whole() {
+    fn a_restore_needs_a_scope_and_creates_no_cluster() {
         #[derive(clap::Parser)]
         struct Restore {
             #[command(flatten)]
             args: Args,
         }
-        // Flags; the context's namespace; the namespace that is restored, `*` for all, or a part of why none is.
-        for (flags, of_context, expected) in [
-            ("--at 1", None, Ok("*")),
-            ("--at 1 -A", None, Ok("*")),
-            ("--before 9 -A cm,deploy", Some("shop"), Ok("*")),
-            ("--before 9 --at 1", None, Err("cannot be used with")),
-            ("--at 1 -A cm/a b", None, Err("mixes two forms")),
-            (
-                "--backup file:///b --data-dir d --exclude secrets",
-                None,
-                Err("cannot be used with"),
-            ),
-            ("--at 1 -n shop", None, Ok("shop")),
-            ("--at 1 -n shop", Some("other"), Ok("shop")),
-            ("--at 1 --all-namespaces", Some("shop"), Ok("*")),
-            (
-                "--at 1",
-                Some("shop"),
-                Err("'-n shop' to restore that namespace"),
-            ),
-            ("--at 1 --dry-run", Some("shop"), Err("'--all-namespaces'")),
-            ("--at 1 -A -n shop", None, Err("cannot be used with")),
-            ("--at 1 -A cm/a", None, Err("cannot be used with")),
-            ("--backup file:///b", None, Err("--data-dir")),
-            ("--backup file:///b --dry-run", None, Ok("*")),
-            ("--backup file:///b -n shop", None, Ok("shop")),
-            (
-                "--backup file:///b -n shop --data-dir d",
-                None,
-                Err("cannot be used with"),
-            ),
-            (
-                "--backup file:///b cm/a --keep-workloads",
-                None,
-                Err("cannot be used with"),
-            ),
-            ("--at 1 --keep-workloads", None, Err("--backup")),
-            (
-                "-A --backup file:///b --data-dir d",
-                None,
-                Err("cannot be used with"),
-            ),
+        const NO_SCOPE: Option<&str> = Some("a namespace with -n, or the whole cluster with -A");
+        const RECOVER: Option<&str> = Some("use 'reckon recover --backup file:///b'");
+
+        // The arguments, and a part of the error.
+        for (arguments, expected) in [
+            ("--at 1 -A", None),
+            ("--at 1 -n shop", None),
+            ("--at 1 cm/a", None),
+            ("--at 1 cm,deploy -l app=web", None),
+            ("--before 9 -A cm,deploy", None),
+            ("--backup file:///b -n shop", None),
+            ("--backup file:///b cm/a --dry-run", None),
+            ("--at 1", NO_SCOPE),
+            ("--at 1 --dry-run", NO_SCOPE),
+            ("--before 9 -l app=web", NO_SCOPE),
+            ("--at 1 --namespace=", Some("a value is required")),
+            ("--at 1 cm --namespace=", Some("a value is required")),
+            ("--before 9 --at 1 -A", Some("cannot be used with")),
+            ("--at 1 -A cm/a b", Some("mixes two forms")),
+            ("--at 1 -A -n shop", Some("cannot be used with")),
+            ("--at 1 -A cm/a", Some("cannot be used with the object")),
+            ("--at 1 -A --keep-workloads", Some("--backup")),
+            ("--backup file:///b", RECOVER),
+            ("--backup file:///b --at 1 --dry-run", RECOVER),
+            ("--backup file:///b -A", RECOVER),
+            ("--from file:///b --data-dir d", RECOVER),
+            ("--backup file:///b -n shop --data-dir d", RECOVER),
+            ("--backup file:///b cm/a --keep-workloads", RECOVER),
+            ("--backup file:///b cm/a --revision-gap 5", RECOVER),
         ] {
-            let words = ["restore"].into_iter().chain(flags.split(' '));
-            let parsed = <Restore as clap::Parser>::try_parse_from(words);
-            let whole = parsed.map_err(|error| error.to_string()).and_then(|it| {
-                let whole = it.args.whole_namespace(of_context);
-                let whole = whole.map(|namespace| namespace.unwrap_or("*").to_owned());
-                whole.map_err(|error| error.to_string())
-            });
-            match (whole, expected) {
-                (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{flags}"),
-                (Err(found), Err(part)) => assert!(found.contains(part), "{flags}: {found}"),
-                (found, expected) => panic!("{flags}: {found:?}, expected {expected:?}"),
+            let words = ["restore"].into_iter().chain(arguments.split(' '));
+            let error = match <Restore as clap::Parser>::try_parse_from(words) {
+                Ok(parsed) => parsed.args.check_scope().err().map(|it| it.to_string()),
+                Err(error) => Some(error.to_string()),
+            };
+            match (error, expected) {
+                (None, None) => {}
+                (Some(found), Some(part)) => assert!(found.contains(part), "{arguments}: {found}"),
+                (found, expected) => panic!("{arguments}: {found:?}, expected {expected:?}"),
             }
         }
     }

@@ -4,10 +4,11 @@ mod follow;
 
 use anyhow::{Result, bail};
 use http::StatusCode;
-use protocol::ChangePage;
+use protocol::{ChangePage, Unseen, UnseenReason};
 use serde::de::DeserializeOwned;
 
 use super::resource::{Target, escape};
+use super::scope::Scope;
 use crate::input;
 use crate::rest::{Client, RequestError};
 
@@ -34,10 +35,10 @@ pub struct Args {
     /// Only changes at or before this time or revision
     #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
     pub until: Option<String>,
-    /// Only changes by this user (also as an impersonator), controller or node
+    /// Only changes by this user (also as an impersonator), controller or node. Without -n or an object, all namespaces are searched
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: Option<String>,
-    /// Only requests that were made with the token or certificate of this id, such as JTI=… or X509SHA256=…
+    /// Only requests that were made with the token or certificate of this id, such as JTI=… or X509SHA256=…. Without -n or an object, all namespaces are searched
     #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     credential: Option<String>,
     /// Only changes with one of these verbs; update includes patch. The last six are accesses
@@ -68,6 +69,9 @@ pub struct Search<'a> {
     pub object: Option<Target>,
     /// None for all namespaces.
     pub namespace: Option<String>,
+    pub(super) scope: Scope,
+    /// What the search leaves out because the caller may not ask for all namespaces.
+    pub(super) unseen: Vec<Unseen>,
     /// The query parameters that give the range, and all the others.
     range: String,
     filters: String,
@@ -100,33 +104,45 @@ impl Args {
         default_namespace: Option<&str>,
     ) -> Result<Search<'a>> {
         let given = self.namespace.as_deref().filter(|name| !name.is_empty());
-        // A commit may change any namespace.
-        let default_namespace = default_namespace.filter(|_| self.commit.is_none());
-        let namespace = given.or(default_namespace).filter(|_| !self.all_namespaces);
-        let mut search = Search {
-            namespace: namespace.map(str::to_owned),
-            ..Search::new(client)
+        let mut search = Search::new(client);
+        let word = match &self.object {
+            Some(first) => {
+                let word = input::object::join(first, self.name.as_deref())?;
+                Some(super::resource::kind_or_object(client, word).await?)
+            }
+            None => None,
         };
-        if let Some(first) = &self.object {
-            let word = super::resource::kind_or_object(
-                client,
-                input::object::join(first, self.name.as_deref())?,
-            )
-            .await?;
-            if word.contains('/') {
-                let target = Target::resolve(client, &word, given).await?;
+
+        match word.as_deref() {
+            Some("") => {
+                bail!("the kind is empty; specify one such as deployments, or leave it out")
+            }
+            Some(object) if object.contains('/') => {
+                let target = Target::resolve(client, object, given).await?;
                 search.set("resource", &target.resource());
                 search.set("name", &target.name);
                 if !self.all_namespaces || target.namespace.is_empty() {
                     search.namespace = Some(target.namespace.clone());
+                    search.scope = Scope::of_object(&target);
                     search.object = Some(target);
                 }
-            } else if word.is_empty() {
-                bail!("the kind is empty; specify one such as deployments, or leave it out");
-            } else {
-                search.set("resource", &word);
+            }
+            kind => {
+                let namespace = given.or(default_namespace).filter(|_| !self.all_namespaces);
+                search.namespace = namespace.map(str::to_owned);
+                if given.is_none() && namespace.is_some() && self.spans_namespaces() {
+                    self.widen(&mut search).await?;
+                }
+
+                let namespace = search.namespace.clone().unwrap_or_default();
+                search.scope = Scope::of_namespace(&namespace);
+                if let Some(kind) = kind {
+                    search.set("resource", kind);
+                    search.scope = Scope::of_kind(client, kind, &namespace).await?;
+                }
             }
         }
+
         for (name, value) in [
             ("namespace", search.namespace.clone()),
             ("user", self.user.clone()),
@@ -156,6 +172,32 @@ impl Args {
         }
         Ok(search)
     }
+
+    /// A user, a credential or a commit may have changed any namespace.
+    fn spans_namespaces(&self) -> bool {
+        self.user.is_some() || self.credential.is_some() || self.commit.is_some()
+    }
+
+    /// Extends the search to all namespaces, of which the server leaves out what the caller may not see. It refuses a caller who has
+    /// the right to history, or to the accesses in it, only in single namespaces; that search keeps its namespace, and says so.
+    async fn widen(&self, search: &mut Search<'_>) -> Result<(), RequestError> {
+        let probe = format!(
+            "/reckon/v1/changes?continue=1-0&verb={}{}",
+            escape(&self.verb.join(",")),
+            if self.access { "&access=true" } else { "" }
+        );
+        match search.client.read_optional::<ChangePage>(&probe).await {
+            Ok(_) => search.namespace = None,
+            Err(RequestError::Rejected { code, .. }) if code == StatusCode::FORBIDDEN => {
+                search.unseen.push(Unseen {
+                    reason: UnseenReason::Rights,
+                    what: "any other namespace, unless you name it with -n".to_owned(),
+                });
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
 }
 
 impl<'a> Search<'a> {
@@ -165,6 +207,8 @@ impl<'a> Search<'a> {
             client,
             object: None,
             namespace: None,
+            scope: Scope::AllNamespaces,
+            unseen: Vec::new(),
             range: String::new(),
             filters: String::new(),
         }

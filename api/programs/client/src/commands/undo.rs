@@ -15,7 +15,7 @@ use crate::input;
 #[command(after_help = "\
 Examples:
   reckon undo 1042 --dry-run            one change, by the revision that 'reckon history' shows
-  reckon undo 1042 --restart --wait     also roll the pods that carry it, and wait for the service
+  reckon undo 1042 --restart --wait 5m  also roll the pods that carry it, and wait for the service
   reckon undo --user ann --since 2h     all that one user changed
   reckon undo deployments --since 10:00Z --until 10:05Z --field spec.replicas
   reckon undo --release shop -n shop    Helm's last install, upgrade, rollback or uninstall

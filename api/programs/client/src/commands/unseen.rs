@@ -2,6 +2,7 @@
 
 use protocol::{Coverage, Unseen, UnseenReason};
 
+use super::scope::Scope;
 use crate::output;
 
 /// For the pages of one answer.
@@ -49,10 +50,20 @@ pub fn print(unseen: &[Unseen]) {
 
 /// Ends an answer, on standard error. A server before 0.6 states no coverage.
 pub fn print_with_coverage(coverage: Option<&Coverage>, unseen: &[Unseen]) {
+    output::eprint_line(&format!("{}.", searched(coverage)));
+    print(unseen);
+}
+
+/// Like [`print_with_coverage`], with the namespaces that were searched.
+pub fn print_with_scope(scope: &Scope, coverage: Option<&Coverage>, unseen: &[Unseen]) {
+    output::eprint_line(&format!("{}, {scope}.", searched(coverage)));
+    print(unseen);
+}
+
+fn searched(coverage: Option<&Coverage>) -> String {
     let unknown = "unknown, because the server is older than 0.6";
     let text = coverage.map_or(unknown, |coverage| &coverage.text);
-    output::eprint_line(&format!("Searched: {}.", output::escape(text)));
-    print(unseen);
+    format!("Searched: {}", output::escape(text))
 }
 
 /// Like [`into_json`], with what was searched.

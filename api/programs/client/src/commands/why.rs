@@ -16,6 +16,7 @@ use protocol::{
 
 use super::event_text::{actor, changes, intent, mutations, subject};
 use super::resource::{Target, escape};
+use super::scope::Scope;
 use crate::connection::Connection;
 use crate::{input, output};
 use diagnosis::Frame;
@@ -92,11 +93,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .as_deref()
             .or(client.namespace.as_deref())
             .unwrap_or("default");
-        let faults = faults(if args.all_namespaces { "" } else { namespace })
+        let namespace = if args.all_namespaces { "" } else { namespace };
+        let faults = faults(namespace)
             .await?
             .context("this server cannot list faults; upgrade it, or name an object")?;
-        output::print(args.connection.output, &faults, || {
-            diagnosis::faults(&faults)
+        let scope = Scope::of_namespace(namespace);
+        output::print(args.connection.output, &scope.label(&faults), || {
+            diagnosis::faults(&faults, Some(&scope))
         })?;
         return Ok(ExitCode::SUCCESS);
     };
@@ -130,9 +133,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         && args.connection.output.is_none()
         && answer.diagnosis.take().is_some()
     {
-        contents.extend(faults(&target.name).await?.map(|it| diagnosis::faults(&it)));
+        let inside = Scope::of_namespace(&target.name);
+        let faults = faults(&target.name).await?;
+        contents.extend(faults.map(|it| diagnosis::faults(&it, Some(&inside))));
     }
-    output::print(args.connection.output, &answer, || {
+    let scope = Scope::of_object(&target);
+    output::print(args.connection.output, &scope.label(&answer), || {
         text(&target.to_string(), &answer, contents)
     })?;
     Ok(ExitCode::SUCCESS)

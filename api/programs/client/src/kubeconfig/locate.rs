@@ -1,48 +1,45 @@
 //! Which kubeconfig files a command reads when it is given none.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use super::ADMIN_FILE;
 
-/// The files in $KUBECONFIG; else the first that exists of those of `reckon up`, of a server in `server_dir`, and of kubectl.
+/// What kubectl reads: the files in $KUBECONFIG, else ~/.kube/config. Only without both, the first of Reckon's own files that exists.
 pub fn default_paths(server_dir: &Path) -> Vec<PathBuf> {
-    let mut candidates = vec![
+    let of_kubectl = std::env::home_dir().map(|home| home.join(".kube/config"));
+    let candidates = Vec::from_iter(of_kubectl.into_iter().chain(own_paths(server_dir)));
+    choose(&variable(), &candidates)
+}
+
+/// The kubeconfigs of `reckon up` and of a server in `server_dir`, unless $KUBECONFIG names others.
+pub fn own_paths(server_dir: &Path) -> Vec<PathBuf> {
+    if !listed(&variable()).is_empty() {
+        return Vec::new();
+    }
+    vec![
         Path::new("reckon-data").join(ADMIN_FILE),
         server_dir.join(ADMIN_FILE),
-    ];
-    candidates.extend(std::env::home_dir().map(|home| home.join(".kube/config")));
-    choose(
-        &std::env::var_os("KUBECONFIG").unwrap_or_default(),
-        &candidates,
-    )
+    ]
+}
+
+fn variable() -> OsString {
+    std::env::var_os("KUBECONFIG").unwrap_or_default()
+}
+
+fn listed(list: &OsStr) -> Vec<PathBuf> {
+    let paths = std::env::split_paths(list);
+    paths.filter(|path| !path.as_os_str().is_empty()).collect()
 }
 
 fn choose(list: &OsStr, candidates: &[PathBuf]) -> Vec<PathBuf> {
-    let listed = std::env::split_paths(list).filter(|path| !path.as_os_str().is_empty());
-    let listed: Vec<PathBuf> = listed.collect();
+    let listed = listed(list);
     if !listed.is_empty() {
         return listed;
     }
     // If none exists, reading the first reports that it is missing.
     let found = candidates.iter().find(|path| path.exists());
     Vec::from_iter(found.or(candidates.first()).cloned())
-}
-
-/// A warning if the default file leads to another server than kubectl's does.
-pub fn note_other_default(paths: &[PathBuf], config: &kube::config::Kubeconfig) -> Option<String> {
-    let is_default = std::env::var_os("KUBECONFIG").is_none_or(|list| list.is_empty());
-    let of_kubectl = super::read(&[std::env::home_dir()
-        .filter(|_| is_default)?
-        .join(".kube/config")])
-    .ok()?;
-    let [own, other] =
-        [config, &of_kubectl].map(|config| Some(super::resolve(config, None).ok()?.cluster_url));
-    let (own, other) = own.zip(other).filter(|(own, other)| own != other)?;
-    Some(format!(
-        "Warning: using {} ({own}), while kubectl uses ~/.kube/config ({other}); set KUBECONFIG to choose one.",
-        paths.first()?.display()
-    ))
 }
 
 #[cfg(test)]
@@ -52,7 +49,7 @@ mod tests {
     #[test]
     fn the_variable_comes_first_and_then_the_first_file_that_exists() {
         let folder = tempfile::tempdir().unwrap();
-        let candidates = ["up", "server", "home"].map(|name| folder.path().join(name));
+        let candidates = ["home", "up", "server"].map(|name| folder.path().join(name));
         assert_eq!(choose("".as_ref(), &candidates), candidates[..1]);
         for candidate in candidates.iter().rev() {
             std::fs::write(candidate, "").unwrap();

@@ -11,7 +11,7 @@ mod read;
 pub use context::{authority_pem, choose, resolve};
 pub use generate::{ADMIN_FILE, NamedUser, certificate_user, for_user, renewed};
 pub use kube::config::{AuthInfo as User, Kubeconfig};
-pub use locate::{default_paths, note_other_default};
+pub use locate::{default_paths, own_paths};
 pub use overrides::Overrides;
 pub use read::read;
 

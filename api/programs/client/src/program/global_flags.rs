@@ -6,7 +6,8 @@ use std::ffi::OsString;
 /// It has every global flag.
 const EXAMPLE: &str = "why";
 
-/// Moves the flags before the command to after it, and rewrites `--server`, `--cluster`, `--user`, `-o wide`, `-o csv` and `-o name` as they are defined.
+/// Moves the flags before the command to after it, and rewrites `--server`, `--cluster`, `--user`, `-o wide`, `-o csv`, `-o name` and
+/// `--wait DURATION` as they are defined.
 pub fn arrange(program: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
     let words: Option<Vec<&str>> = arguments.iter().map(|word| word.to_str()).collect();
     let arranged = words.and_then(|words| rearranged(program, &words));
@@ -22,13 +23,11 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
     while let Some(word) = words.next_if(|word| word.starts_with('-')) {
         let (name, value) = split(word);
         let flag = find(program.find_subcommand(EXAMPLE)?, name)?;
-        let value =
-            if value.is_none() && flag.get_action().takes_values() && !flag.is_require_equals_set()
-            {
-                Some(words.next()?)
-            } else {
-                value
-            };
+        let value = if value.is_none() && takes_next_word(flag) {
+            Some(words.next()?)
+        } else {
+            value
+        };
         leading.push((format!("--{}", flag.get_long()?), value));
     }
     let mut command = program;
@@ -50,9 +49,14 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
             .filter(|(name, _)| name != "--namespace")
             .map(|(name, value)| joined(name, *value)),
     );
+    let first_own = arranged.len();
     while let Some(word) = words.next_if(|word| *word != "--") {
         let (name, value) = split(word);
         arranged.push(match find(command, name).and_then(Arg::get_long) {
+            Some("wait") if value.is_none() => {
+                let is_named = has_argument(command, &arranged[first_own..]);
+                joined(name, words.next_if(|next| is_duration(next, is_named)))
+            }
             Some("output") => {
                 let own_flag = |format: &str| flag_for_format(command, format);
                 let format = value.or_else(|| words.next_if(|next| own_flag(next).is_some()));
@@ -66,6 +70,33 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
     }
     arranged.extend(words.map(str::to_owned));
     Some(arranged)
+}
+
+/// Whether the word after `--wait` is its value, which `undo` and `restore` do not require. A bare number is a revision in
+/// `undo --wait 1042`, and seconds once the changes are named, as in `undo 1042 --wait 300`.
+fn is_duration(word: &str, is_named: bool) -> bool {
+    let starts_with_digit = word.starts_with(|first: char| first.is_ascii_digit());
+    let has_unit = word.parse::<u64>().is_err();
+    starts_with_digit && !word.contains('/') && (has_unit || is_named)
+}
+
+/// Whether one of the words is neither a flag nor a flag's value.
+fn has_argument(command: &Command, words: &[String]) -> bool {
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        if !word.starts_with('-') {
+            return true;
+        }
+        let (name, value) = split(word);
+        if value.is_none() && find(command, name).is_some_and(takes_next_word) {
+            words.next();
+        }
+    }
+    false
+}
+
+fn takes_next_word(flag: &Arg) -> bool {
+    flag.get_action().takes_values() && !flag.is_require_equals_set()
 }
 
 /// The command's own flag that stands for an output format, if it has one.

@@ -93,7 +93,7 @@ impl Teams {
         fs::write(self.path("teams.yaml"), TEAMS).unwrap();
         self.reckon(
             "admin",
-            &format!("apply --atomic -f {}", self.path("teams.yaml").display()),
+            &format!("apply -f {}", self.path("teams.yaml").display()),
         );
         self.kubectl("create rolebinding ann -n shop --user ann --clusterrole admin");
         self.kubectl(
@@ -258,7 +258,7 @@ fn check_commands(teams: &Teams) {
             "deployments/shop/web",
         ),
         (
-            format!("apply --atomic -n shop -f {}", manifest.display()),
+            format!("apply -n shop -f {}", manifest.display()),
             "created",
         ),
     ] {
@@ -340,7 +340,7 @@ fn check_many_namespaces(teams: &Teams) {
     .unwrap();
     teams.reckon(
         "admin",
-        &format!("apply --atomic -f {}", teams.path("many.yaml").display()),
+        &format!("apply -f {}", teams.path("many.yaml").display()),
     );
     let found = teams.reckon("guest", "history -A -o json");
     assert!(

@@ -96,7 +96,8 @@ pub fn cut_off_and_restore(cluster: &mut Cluster) {
         }
     }
     cluster.reckon_json(&[
-        "restore",
+        "recover",
+        "--without-nodes",
         "--from",
         &url,
         "--data-dir",

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow};
 use archive::authority::{self, Authority};
 use archive::holes;
 use archive::new_base::{self, When};
@@ -51,7 +51,7 @@ pub struct Args {
     /// With --include-ca: the file that holds the passphrase
     #[arg(long, value_name = "FILE", requires = "include_ca")]
     passphrase_file: Option<PathBuf>,
-    /// With --include-ca: the directory that holds ca.crt and ca.key [default: pki/ beside the kubeconfig]
+    /// With --include-ca: the directory that holds ca.crt and ca.key [default: pki/ beside the kubeconfig, or that of this machine's server]
     #[arg(long, value_name = "DIR", requires = "include_ca")]
     pki_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -236,24 +236,33 @@ async fn maintain_bases(
 
 /// The CA must be the one that the kubeconfig trusts: another cluster's would be found useless only after a disaster.
 fn ca_and_passphrase(args: &Args) -> Result<(Authority, Vec<u8>)> {
+    const NO_CA: &str = "failed to load the CA; run this on a server, and set --pki-dir if needed";
+
     let passphrase = passphrase::read(args.passphrase_file.as_deref())?.with_context(|| {
         format!(
             "--include-ca needs a passphrase: use --passphrase-file FILE, or set ${}",
             passphrase::VARIABLE
         )
     })?;
-    let paths = args.connection.paths();
-    let beside = || Some(paths.first()?.with_file_name("pki"));
-    let pki = args.pki_dir.clone().or_else(beside).unwrap_or_default();
-    let ca = saved::read(&pki)
-        .context("failed to load the CA; run this on a server, and set --pki-dir if needed")?;
-    let context = args.connection.context.as_deref();
-    let config = kubeconfig::resolve(&kubeconfig::read(&paths)?, context)?;
-    if !ca.is_in(kubeconfig::authority_pem(&config).as_bytes()) {
-        bail!(
-            "the CA in {} is not the one that the kubeconfig trusts; set --pki-dir to this cluster's pki directory",
-            pki.display()
-        );
+    let trusted = kubeconfig::authority_pem(&args.connection.config()?);
+    let mut directories = match &args.pki_dir {
+        Some(named) => vec![named.clone()],
+        None => args.connection.pki_directories(),
+    };
+
+    // Of several directories, the error is that of the first one that exists.
+    directories.sort_by_key(|pki| !pki.exists());
+    let mut refusal = None;
+    for pki in &directories {
+        let error = match saved::read(pki) {
+            Ok(ca) if ca.is_in(trusted.as_bytes()) => return Ok((ca, passphrase)),
+            Ok(_) => anyhow!(
+                "the CA in {} is not the one that the kubeconfig trusts; set --pki-dir to this cluster's pki directory",
+                pki.display()
+            ),
+            Err(error) => error.context(NO_CA),
+        };
+        refusal.get_or_insert(error);
     }
-    Ok((ca, passphrase))
+    Err(refusal.unwrap_or_else(|| anyhow!(NO_CA)))
 }

@@ -23,16 +23,16 @@ pub struct CurrencyArgs {
     /// Fail unless the backup has the history of the cluster in the kubeconfig, and that cluster's recovery key has been collected
     #[arg(long, conflicts_with = "cluster")]
     live: bool,
-    /// With --live: the kubeconfig file
+    /// With --live, or without --backup: the kubeconfig file
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
-    /// With --live: the kubeconfig context to use
+    /// With --live, or without --backup: the kubeconfig context to use
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
 }
 
 impl CurrencyArgs {
-    fn connection(&self) -> Connection {
+    pub fn connection(&self) -> Connection {
         Connection {
             kubeconfig: self.kubeconfig.clone(),
             context: self.context.clone(),

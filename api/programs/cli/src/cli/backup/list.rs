@@ -3,15 +3,18 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use archive::{Archive, Chains, Moment, branches};
+use archive::{Chains, Moment, branches};
 use serde_json::{Value, json};
 
+use super::location::Location;
 use super::{URLS, size};
-use client::output::{self, Format, table};
+use client::connection::Connection;
+use client::output::{self, table};
 
 #[derive(clap::Args)]
 #[command(after_help = format!("\
 Examples:
+  reckon backup list
   reckon backup list --backup s3://backups/reckon
 
 Each row is a contiguous range of history; any moment within it can be restored. A cluster has several rows if archiving stopped for \
@@ -20,16 +23,15 @@ listed below the table.
 
 {URLS}"))]
 pub struct Args {
-    /// The URL of the backups
+    /// The URL of the backups [default: the cluster's archive]
     #[arg(long = "backup", alias = "from", value_name = "URL")]
-    from: String,
-    /// Print machine-readable output in this format
-    #[arg(short, long, value_name = "FORMAT", value_enum)]
-    output: Option<Format>,
+    from: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let archive = Archive::open(&args.from)?;
+    let Location { archive, .. } = Location::open(args.from.as_deref(), &args.connection).await?;
     let mut items = Vec::new();
     let (mut gaps, mut wrong, mut needless) = (Vec::new(), Vec::new(), Vec::new());
     let mut histories = Vec::new();
@@ -85,9 +87,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         wrong.extend(chains.wrong.iter().map(ToString::to_string));
         needless.extend(chains.needless.iter().map(ToString::to_string));
     }
-    let answer = json!({ "url": args.from, "items": items, "gaps": gaps, "wrong": wrong, "needless": needless });
-    output::print(args.output, &answer, || {
-        text(&args.from, &items, &gaps, &[wrong, needless].concat())
+    let answer = json!({ "url": archive.url(), "items": items, "gaps": gaps, "wrong": wrong, "needless": needless });
+    output::print(args.connection.output, &answer, || {
+        text(archive.url(), &items, &gaps, &[wrong, needless].concat())
     })?;
     Ok(ExitCode::SUCCESS)
 }

@@ -5,6 +5,7 @@ mod create;
 mod currency;
 mod expire;
 mod list;
+mod location;
 mod restore_keys;
 mod source;
 mod verify;
@@ -29,7 +30,7 @@ enum Command {
     Create(create::Args),
     /// Delete the history before a base from a backup
     Expire(expire::Args),
-    /// List the backups at a URL, and the range of history that each covers
+    /// List the backups in the cluster's archive or at a URL, and the range of history that each covers
     List(list::Args),
     /// Put the CA's key and the key of the Secrets back on this server, from a backup
     RestoreKeys(restore_keys::Args),

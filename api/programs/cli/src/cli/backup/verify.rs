@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use archive::{Archive, Chains, Report, Verified, verify};
+use archive::{Chains, Report, Verified, verify};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use super::location::Location;
 use super::{URLS, collected, size};
 use crate::backup_keys::{BackupKeyArgs, choose_unambiguous};
 use crate::cli::progress::Progress;
@@ -17,9 +18,10 @@ use client::output::{self, Format};
 use client::signal::shutdown_signal;
 
 #[derive(clap::Args)]
+#[command(mut_arg("recovery_key_file", |key| key.requires(clap::builder::Resettable::Reset)))]
 #[command(after_help = format!("\
 Examples:
-  reckon backup verify --backup s3://backups/reckon
+  reckon backup verify
   reckon backup verify --backup s3://backups/reckon --recovery-key-file recovery.key
 
 Reads every file, and needs temporary space for the history in $TMPDIR. Reports gaps: history that the cluster pruned before it was \
@@ -32,10 +34,10 @@ Secrets. It only warns if no server was given the CA's key. Given a key, it trie
 
 {URLS}"))]
 pub struct Args {
-    /// The URL of the backup
+    /// The URL of the backup [default: the cluster's archive]
     #[arg(long = "backup", alias = "from", value_name = "URL")]
-    from: String,
-    /// The id of the cluster to verify, if the URL has backups of several [default: the newest descendant]
+    from: Option<String>,
+    /// The id of the cluster to verify, if the URL has backups of several [default: the running cluster, or with --backup the newest descendant]
     #[arg(long, value_name = "ID")]
     cluster: Option<Uuid>,
     #[command(flatten)]
@@ -48,12 +50,10 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let archive = Archive::open(&args.from)?;
-    let cluster = choose_unambiguous(
-        &archive,
-        args.currency.live_cluster().await?.or(args.cluster),
-    )
-    .await?;
+    let location = Location::open(args.from.as_deref(), &args.currency.connection()).await?;
+    let (archive, named) = (location.archive, args.cluster.or(location.cluster));
+    let cluster =
+        choose_unambiguous(&archive, args.currency.live_cluster().await?.or(named)).await?;
     let progress = Progress::start("Scanning the backup");
     let chains = Chains::of(&archive, cluster).await?;
     let objection = args
@@ -72,7 +72,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         })
         .await?;
         drop(progress);
-        anyhow::Ok((report, try_recovery(&args, cluster).await))
+        anyhow::Ok((report, try_recovery(&args, archive.url(), cluster).await))
     };
     let report = tokio::select! {
         report = checking => Some(report),
@@ -146,9 +146,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// Uses only the keys that the flags name, because this machine's may be lost with the cluster. None: they name none.
-async fn try_recovery(args: &Args, cluster: Uuid) -> Option<Result<()>> {
+async fn try_recovery(args: &Args, url: &str, cluster: Uuid) -> Option<Result<()>> {
     let request = recover::Request {
-        url: args.from.clone(),
+        url: url.to_owned(),
         cluster: Some(cluster),
         at: None,
         data_dir: None,

@@ -77,7 +77,7 @@ pub struct Args {
     output: Option<Format>,
 }
 
-/// What `reckon recover` or `reckon restore --backup` asks for.
+/// What `reckon recover` asks for, or the trial recovery of `reckon backup verify`.
 pub struct Request {
     pub url: String,
     pub cluster: Option<Uuid>,

@@ -21,7 +21,7 @@ use crate::pki::Pki;
 pub const FIRST_ID: u64 = 1;
 /// Raft writes this file into a data directory at its first start.
 const RAFT_IDENTITY: &str = "node";
-/// `reckon restore --backup` writes this one.
+/// `reckon recover` writes this one.
 const RESTORE_MARKER: &str = "restored";
 
 /// The first server keeps `--init` in its command, so an empty or unmounted disk would create a second cluster.

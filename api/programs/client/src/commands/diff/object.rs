@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Args, Moments, render};
 use crate::commands::resource::{Target, escape};
+use crate::commands::scope::Scope;
 use crate::output;
 use crate::rest::Client;
 
@@ -15,8 +16,10 @@ pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) 
     let mut from = read(client, &target, Some(&moments.from), managed_fields).await?;
     let mut to = read(client, &target, moments.to.as_deref(), managed_fields).await?;
     if from.is_none() && to.is_none() {
+        let flag = args.namespace.as_ref().map(|name| format!(" -n {name}"));
         bail!(
-            "{target} did not exist at either moment; run 'reckon history {object}' to list its changes"
+            "{target} did not exist at either moment; run 'reckon history {object}{}' to list its changes",
+            flag.unwrap_or_default()
         );
     }
     let format = args.connection.output;
@@ -30,10 +33,18 @@ pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) 
     .map(|at| format!("{object} at {at}"));
     let diff = render::diff(&from, &mut to, &names)?;
     if format.is_none() {
-        return render::print(&diff);
+        render::print(&diff)?;
+        let verdict = if diff.is_empty() {
+            "No differences in"
+        } else {
+            "Compared"
+        };
+        output::eprint_line(&output::escape(&format!("{verdict} {target}.")));
+        return Ok(());
     }
     let value = json!({ "from": { "at": moments.from, "object": from }, "to": { "at": moments.to, "object": to }, "diff": diff });
-    output::print(format, &value, String::new)
+    let scope = Scope::of_object(&target);
+    output::print(format, &scope.label(&value), String::new)
 }
 
 async fn read(

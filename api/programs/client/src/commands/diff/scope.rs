@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{Args, Moments, render};
 use crate::commands::event_text;
 use crate::commands::resource::escape;
+use crate::commands::scope::Scope;
 use crate::commands::unseen;
 use crate::output;
 use crate::rest::Client;
@@ -34,6 +35,10 @@ pub async fn run(
         args.show_managed_fields,
         args.show_secrets
     );
+    let scope = match kind {
+        Some(kind) => Scope::of_kind(client, kind, namespace).await?,
+        None => Scope::of_namespace(namespace),
+    };
     let format = args.connection.output;
     let (mut token, mut collected, mut count) = (String::new(), Vec::new(), 0);
     let mut left_out = Vec::new();
@@ -56,22 +61,22 @@ pub async fn run(
             None => break (from, to),
         }
     };
-    if count == 0 && format.is_none() {
-        let verdict = if left_out.is_empty() {
+    if format.is_none() {
+        let verdict = if count > 0 {
+            "These objects differ"
+        } else if left_out.is_empty() {
             "No differences"
         } else {
             "Nothing differs in the part that was seen,"
         };
-        output::eprint_line(&format!("{verdict} between revisions {from} and {to}."));
-        if args.namespace.is_none() && !args.all_namespaces {
-            output::eprint_line(&format!(
-                "Only the namespace {namespace} was compared; use -A for the cluster."
-            ));
-        }
+        output::eprint_line(&format!(
+            "{verdict} between revisions {from} and {to}, {scope}."
+        ));
     }
     let answer = json!({ "from": from, "to": to, "items": collected });
     unseen::print(&left_out);
-    output::print(format, &unseen::into_json(answer, &left_out), String::new)
+    let answer = unseen::into_json(answer, &left_out);
+    output::print(format, &scope.label(&answer), String::new)
 }
 
 fn summary(item: &Difference) -> String {

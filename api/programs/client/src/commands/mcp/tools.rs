@@ -158,6 +158,12 @@ pub const TOOLS: &[Tool] = &[
                 Passed::Input,
                 "YAML or JSON to apply",
             ),
+            Parameter(
+                "force_conflicts",
+                "boolean",
+                Passed::Flag,
+                "Take over fields that other managers own, instead of reporting the conflicts",
+            ),
             text("delete", "An object to delete, such as service/web"),
             text("drain", "A node to drain"),
             NAMESPACE,

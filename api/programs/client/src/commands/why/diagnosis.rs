@@ -8,6 +8,7 @@ use protocol::{
 use super::changes::Table;
 use super::lines::{Lines, Rank, line};
 use crate::commands::event_text::{actor, changes, key, subject};
+use crate::commands::scope::Scope;
 use crate::commands::unseen;
 use crate::output::escape;
 
@@ -74,9 +75,11 @@ pub fn of_deleted(state: &ObjectState) -> String {
     format!("\n{}", lines.text())
 }
 
-pub fn faults(faults: &Faults) -> String {
+/// `scope` is None if only the objects that some changes affect were checked.
+pub fn faults(faults: &Faults, scope: Option<&Scope>) -> String {
+    let scope = scope.map(|it| format!(" {it}")).unwrap_or_default();
     let mut answer = format!(
-        "Unhealthy at revision {}: {} of {} objects.\n",
+        "Unhealthy at revision {}: {} of {} objects{scope}.\n",
         faults.revision, faults.unhealthy, faults.checked
     );
     let mut notes = Lines::default();
@@ -382,9 +385,8 @@ More:    reckon history -A --since 7
             "causes": [suspect(1), suspect(2), suspect(3)], "triggers": changes(10), "nearby": changes(20), "later": changes(100),
             "repair": {"kind": "dryRun", "commands": ["reckon undo 1 --dry-run"]}, "unseen": [{"reason": "rights", "what": "nodes"}],
         });
-        let answer = faults(&message(
-            json!({"groups": [{"diagnosis": diagnosis, "affected": [step]}]}),
-        ));
+        let groups = json!({"groups": [{"diagnosis": diagnosis, "affected": [step]}]});
+        let answer = faults(&message(groups), None);
 
         assert!(answer.lines().count() <= MAX_LINES, "{answer}");
         for part in [
