@@ -46,7 +46,7 @@ impl fmt::Display for Retain {
         match self {
             Self::Forever => f.write_str("forever"),
             Self::AgeS(age_s) => write!(f, "{age_s}s"),
-            Self::Revisions(revisions) => write!(f, "{revisions}"),
+            Self::Revisions(revisions) => write!(f, "{revisions}revisions"),
         }
     }
 }

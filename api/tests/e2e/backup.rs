@@ -376,7 +376,7 @@ fn a_moment_from_before_a_gap() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--servers", "1", "--history-retention", "100"],
+        flags: &["--servers", "1", "--history-retention", "100revisions"],
     });
     cluster.kubectl(&["create", "configmap", "a", "--from-literal=n=before"]);
     let first = cluster.reckon_json(&["backup", "create", "--to", &url]);

@@ -2,7 +2,7 @@
 
 mod database;
 mod history;
-mod small_cluster;
+pub mod small_cluster;
 mod steady_state;
 
 use std::fs::{self, File};

@@ -247,3 +247,82 @@ fn full_release_0_1_reads_an_archive_with_a_new_base() {
         "{new}"
     );
 }
+
+#[test]
+#[ignore = "system"]
+fn commands_read_on_into_the_backup_of_an_ancestor() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", folder.path().join("backups").display());
+    let mut old = one_server(&[]);
+    let create = "create configmap settings --from-literal=colour=red -o=jsonpath={.metadata.resourceVersion}";
+    let red = old.kubectl(&Vec::from_iter(create.split(' ')));
+    old.kubectl(&[
+        "patch",
+        "configmap",
+        "settings",
+        "-p",
+        r#"{"data":{"colour":"blue"}}"#,
+    ]);
+    old.reckon_json(&["backup", "create", "--backup", &url, "--new-base"]);
+    let key = folder.path().join("recovery.key").display().to_string();
+    std::fs::copy(old.path("pki/recovery.key"), &key).unwrap();
+    old.stop();
+    drop(old);
+
+    let mut new = Cluster::prepare(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--servers", "1"],
+    });
+    let data = new.path("server-1").display().to_string();
+    new.reckon_json(&[
+        "recover",
+        "--backup",
+        &url,
+        "--recovery-key-file",
+        &key,
+        "--data-dir",
+        &data,
+    ]);
+    new.up();
+    new.kubectl(&[
+        "patch",
+        "configmap",
+        "settings",
+        "-p",
+        r#"{"data":{"colour":"green"}}"#,
+    ]);
+    new.reckon_json(&["backup", "create", "--backup", &url]);
+
+    for (command, expected) in [
+        (
+            "history cm/settings -n default".to_owned(),
+            &["created", "blue", "green"][..],
+        ),
+        (
+            format!("diff cm/settings -n default --from {red}"),
+            &["colour: red", "colour: green"],
+        ),
+        (
+            format!("diff cm/settings -n default --from {red} --to {red}"),
+            &["its ancestor"],
+        ),
+        (
+            format!("restore cm/settings -n default --at {red}"),
+            &["its ancestor"],
+        ),
+    ] {
+        let said = said_by(&new.reckon(&Vec::from_iter(
+            command.split(' ').chain(["--backup", &url]),
+        )));
+        assert!(
+            expected.iter().all(|part| said.contains(part)),
+            "{command}: {said}"
+        );
+    }
+    assert_eq!(
+        new.kubectl(&["get", "cm/settings", "-o=jsonpath={.data.colour}"]),
+        "red"
+    );
+    new.stop();
+}

@@ -173,7 +173,7 @@ fn expire(has_earlier_backup: bool) {
 #[ignore = "long"]
 fn full_kill_9_during_packing_pruning_and_expiry_loses_nothing() {
     let (cluster, mut written) = (start(), Written::default());
-    cluster.reckon_json(&["retention", "set", "--all", "1500"]);
+    cluster.reckon_json(&["retention", "set", "--all", "1500revisions"]);
     for round in 0..6_u64 {
         written.write(&cluster, 450);
         // The background work follows the writes within two seconds, and the horizons move within ten.

@@ -16,7 +16,7 @@ fn old_history_goes_and_held_history_stays() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--history-retention", "300"],
+        flags: &["--history-retention", "300revisions"],
     });
     cluster.kubectl(&["create", "configmap", "untouched"]);
     cluster.kubectl(&["create", "configmap", "counted", "--from-literal=n=0"]);
@@ -24,7 +24,7 @@ fn old_history_goes_and_held_history_stays() {
     for n in 2..UPDATES / 2 {
         update(&cluster, n);
     }
-    let held = cluster.reckon_json(&["hold", "audit"])["revision"]
+    let held = cluster.reckon_json(&["hold", "audit", "--at", "now"])["revision"]
         .as_u64()
         .unwrap();
     let then = cluster.api(1).get(&format!("/at/{held}{MAP}")).body;
@@ -166,7 +166,7 @@ fn full_events_and_leases_may_go_before_the_rest() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--ephemeral-history-retention", "100"],
+        flags: &["--ephemeral-history-retention", "100revisions"],
     });
     let api = cluster.api(1);
     let named = |more: Value| {

@@ -1,9 +1,12 @@
 //! `reckon retention` and `reckon usage` on a real cluster: one that is new, and one that is upgraded.
 
+use std::process::Command;
+
 use http::Method;
 use serde_json::json;
 
-use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::disk_full::small_cluster::noise;
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 use crate::harness::wait;
 
 fn one_server(flags: &[&str]) -> Cluster {
@@ -48,6 +51,21 @@ fn the_policy_is_set_at_run_time_and_survives_a_crash() {
             &["\nconfigmaps ", "\ndefault ", "\nuser/admin "],
         ),
         ("retention set", false, &["--max-size"]),
+        (
+            "retention set --all 90 --dry-run",
+            false,
+            &["90d for days, or 90revisions"],
+        ),
+        ("retention set --resource cm=90", false, &["needs a unit"]),
+        ("retention set --all 6mo --dry-run", true, &["186d"]),
+        ("hold incident", false, &["--at oldest"]),
+        (
+            "hold incident --at oldest",
+            true,
+            &["keeps history from revision 0"],
+        ),
+        ("hold incident --at now", true, &["keeps history from"]),
+        ("hold incident --release", true, &["released"]),
         ("retention set --max-size 0", false, &["use 'off'"]),
         (
             "retention set --resource cm",
@@ -60,13 +78,13 @@ fn the_policy_is_set_at_run_time_and_survives_a_crash() {
             &["no resource is or was called"],
         ),
         (
-            "retention set --all 50 --dry-run",
+            "retention set --all 50revisions --dry-run",
             true,
             &["would free about"],
         ),
         ("retention", true, &["all                forever"]),
         (
-            "retention set --resource cm=50 --namespace-budget off",
+            "retention set --resource cm=50revisions --namespace-budget off",
             true,
             &["Recorded at revision"],
         ),
@@ -78,7 +96,7 @@ fn the_policy_is_set_at_run_time_and_survives_a_crash() {
     let policy = cluster.reckon_json(&["retention"]);
     assert_eq!(
         json!([policy["resources"], policy["namespaceBytesPerHour"]]),
-        json!([{"configmaps": "50", "events": "30d"}, null])
+        json!([{"configmaps": "50revisions", "events": "30d"}, null])
     );
     wait::until("the resource's horizon to move", 60, || {
         let status = cluster.status();
@@ -112,5 +130,75 @@ fn an_upgraded_cluster_has_no_policy_until_it_is_told() {
     let policy = cluster.reckon_json(&["retention", "set", "--defaults"]);
     assert_eq!(policy["renewals"], "1h");
     assert!(policy["maxBytes"].is_u64(), "{policy}");
+    cluster.stop();
+}
+
+#[test]
+fn a_retention_without_a_unit_stops_the_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = "init = true\nname = \"one\"\nlisten = \"127.0.0.1:0\"\ndata-dir = \"data\"\nhistory-retention = 90\n";
+    std::fs::write(folder.path().join("server.toml"), config).unwrap();
+
+    let mut server = Command::new(reckon());
+    server
+        .args(["server", "--config", "server.toml"])
+        .current_dir(folder.path());
+    let output = run(&mut server, "");
+    let said = said_by(&output);
+    assert!(!output.status.success(), "{said}");
+    assert!(
+        said.contains("history-retention") && said.contains("90d for days, or 90revisions"),
+        "{said}"
+    );
+    assert!(!folder.path().join("data").exists());
+}
+
+#[test]
+#[ignore = "system"]
+fn the_commands_show_what_is_left_of_a_flooded_resource() {
+    let mut cluster = one_server(&[]);
+    let created = cluster.kubectl(&[
+        "create",
+        "configmap",
+        "cache",
+        "-o=jsonpath={.metadata.resourceVersion}",
+    ]);
+    for _ in 0..40 {
+        let patch = json!({"data": {"state": noise(100_000)}}).to_string();
+        let path = "/api/v1/namespaces/default/configmaps/cache";
+        let kind = "application/merge-patch+json";
+        let answer = cluster
+            .api(1)
+            .send(Method::PATCH, path, kind, patch.into(), 10);
+        assert_eq!(answer.unwrap().code, 200);
+    }
+    cluster.reckon_json(&["retention", "set", "--max-size", "2Mi"]);
+    wait::until("the resource's horizon to move", 60, || {
+        let status = cluster.status();
+        status["members"][0]["horizons"]["configmaps"]
+            .as_u64()
+            .ok_or(status)
+    });
+
+    says(
+        &cluster,
+        "history cm/cache",
+        true,
+        &["created (contents pruned)", "the contents of configmaps"],
+    );
+    says(
+        &cluster,
+        &format!("fork --at {created}"),
+        false,
+        &["the versions of configmaps before"],
+    );
+    let restore = format!("restore -n default --at {created} --dry-run");
+    says(&cluster, &restore, false, &["--exclude configmaps"]);
+    says(
+        &cluster,
+        &format!("{restore} --exclude configmaps"),
+        true,
+        &[],
+    );
     cluster.stop();
 }

@@ -206,6 +206,6 @@ fn check_impersonation(cluster: &Cluster) {
         "jsonpath={.users[0].name}",
     ]);
     cluster.kubectl(&["config", "set", &format!("users.{user}.act-as"), "nobody"]);
-    let text = reckon(cluster, "hold other", false);
+    let text = reckon(cluster, "hold other --at oldest", false);
     assert!(text.contains(r#"User "nobody" cannot"#), "{text}");
 }

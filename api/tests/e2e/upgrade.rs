@@ -29,7 +29,7 @@ fn server_by_server_to_the_next_level() {
         flags: &["--no-restart", "--max-level", "1"],
     });
     assert_eq!(levels(&cluster), [1, 1, 1]);
-    let early = cluster.reckon(&["hold", "early"]);
+    let early = cluster.reckon(&["hold", "early", "--at", "oldest"]);
     let said = said_by(&early);
     assert!(
         !early.status.success() && said.contains("every server must be upgraded first"),
@@ -63,7 +63,7 @@ fn server_by_server_to_the_next_level() {
     acknowledged.check_nothing_stopped();
     cluster.wait_until_level();
     acknowledged.check_present(&cluster);
-    cluster.reckon_json(&["hold", "late"]);
+    cluster.reckon_json(&["hold", "late", "--at", "now"]);
     cluster.reckon_json(&["verify"]);
 
     // An old program on the new log stops before it applies any of it, and says what to do.

@@ -21,7 +21,7 @@ fn why_explains_the_present_and_effects_go_forwards() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--servers=1", "--history-retention=10"],
+        flags: &["--servers=1", "--history-retention=10revisions"],
     });
     run(&cluster, "hold everything --at 1");
     cluster.apply(&NODES.replace("READY", r#"conditions: [{type: Ready, status: "True"}]"#));

@@ -231,7 +231,7 @@ class History:
         revision = admin.get("/reckon/v1/revision")["revision"]
         before = admin.get("/reckon/v1/changes?limit=1")["horizon"]
         kept = revision - max(revision // 2, before + HORIZON_STEP)
-        admin.run(f"reckon retention set --all {kept} --yes")
+        admin.run(f"reckon retention set --all {kept}revisions --yes")
         wait_until("history is pruned", lambda: admin.get("/reckon/v1/changes?limit=1")["horizon"] > before)
         admin.run("reckon retention set --all forever")
         horizon = admin.get("/reckon/v1/changes?limit=1")["horizon"]

@@ -262,7 +262,7 @@ def pruned_and_lost_time_is_outside(own: Server) -> None:
         shows(own.admin, f"reckon {command}", "Searched: .*except 1 gap.*Not seen, because of a gap in the recording: the time from .* until the recovery")
     shows(own.admin, f"reckon history -A clusterrolebindings --since {quiet_moment()}", NOTHING)
 
-    own.admin.run("reckon hold list -o json | jq -r '.items[]?.name' | xargs -r -n 1 reckon hold --release --yes; reckon retention set --all 20 --yes")
+    own.admin.run("reckon hold list -o json | jq -r '.items[]?.name' | xargs -r -n 1 reckon hold --release --yes; reckon retention set --all 20revisions --yes")
     wait_until("history is pruned", lambda: own.admin.get("/reckon/v1/changes?limit=1")["horizon"])
     shows(own.admin, "reckon access --since 3mo", r"error: [^\n]*history before \d{4}-\S+Z has been pruned; begin the period at revision \d+ or later\n$", code=1)
     shows(own.admin, "reckon history -A --user nobody", r"^Nothing matches.*Not seen, because of pruning: history before revision")
@@ -274,7 +274,8 @@ def nothing_is_destroyed_by_a_typo(own: Server) -> None:
     shows(admin, "reckon history --since 3M", "M means minutes")
     assert admin.get("/reckon/v1/revision?parse=2026-11-21+08:00:00.000+UTC")["parsed"] == "2026-11-21T08:00:00.000Z"
     policy = admin.get("/reckon/v1/retention")["all"]
-    shows(admin, on_terminal("reckon retention set --all 3", "n"), f"means 3 revisions.*deletes all history from {time_pattern} up to (now|{time_pattern}).*cancelled", code=1)
+    shows(admin, "reckon retention set --all 3", "3d for days, or 3revisions", code=2)
+    shows(admin, on_terminal("reckon retention set --all 3revisions", "n"), f"deletes all history from {time_pattern} up to (now|{time_pattern}).*cancelled", code=1)
     assert admin.get("/reckon/v1/retention")["all"] == policy
     admin.run("reckon hold case --at 5; kubectl patch secret db -p '{\"stringData\": {\"password\": \"new\"}}'")
     shows(admin, on_terminal("reckon hold case --release", "n"), f"history from {time_pattern} until now.*cancelled", code=1)
@@ -284,7 +285,7 @@ def nothing_is_destroyed_by_a_typo(own: Server) -> None:
     shows(admin, "reckon history secret/db --show-secrets --wide", "c2FtcGxl")
     shows(admin, on_terminal("reckon shred secret/db", "y"), "Shredded")
     shows(admin, on_terminal("reckon hold case --release --yes", "n"), "released")
-    shows(admin, "reckon retention set --all 100000 </dev/null", "Recorded.*means 100000 revisions")
+    shows(admin, "reckon retention set --all 100000revisions </dev/null", "Recorded")
 
 
 if __name__ == "__main__":

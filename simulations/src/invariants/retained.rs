@@ -16,6 +16,8 @@ const MIN_AGE_PERCENT: u32 = 99;
 const APPEND_DELAY: Duration = Duration::from_secs(5);
 /// A server prunes to 90 % of the size bound, and may take history for twice its stored size. Its measure is also a sample.
 const MIN_SIZE_PERCENT: u64 = 40;
+/// The same for a resource's old versions, of which a server keeps 40 % of the bound.
+const MIN_OLD_VERSIONS_PERCENT: u64 = 17;
 /// An upper bound on the keys and checksums that are stored with an event, and with each of its objects.
 const OVERHEAD_BYTES: usize = 150;
 /// After a stop of all servers, only their wall clocks tell how long it was. They are believed up to this bound.
@@ -30,7 +32,9 @@ pub struct Retained {
     indexes: BTreeMap<u64, u64>,
     /// For the first revision of each event, an upper bound on its stored size.
     sizes: BTreeMap<u64, u64>,
-    /// How often the horizon has moved further than the rules allow, because of the size bound.
+    /// For each resource, an upper bound on the size of the version that each of its changes has replaced.
+    replaced: BTreeMap<Text, BTreeMap<u64, u64>>,
+    /// How often a horizon has moved further than the rules allow, because of the size bound.
     pub prunings_by_size: u64,
     /// For a log index, the last time at which no server's log had reached it.
     absent_at: BTreeMap<u64, Instant>,
@@ -50,6 +54,7 @@ impl Retained {
             holds: BTreeMap::new(),
             indexes: BTreeMap::new(),
             sizes: BTreeMap::new(),
+            replaced: BTreeMap::new(),
             prunings_by_size: 0,
             absent_at: BTreeMap::new(),
             last: None,
@@ -67,6 +72,18 @@ impl Retained {
         let envelope = &event.envelope;
         self.indexes.insert(envelope.first, envelope.position.index);
         self.sizes.insert(envelope.first, greatest_size(event));
+        for change in &event.objects {
+            if let Some(before) = &change.before {
+                let replaced = self
+                    .replaced
+                    .entry(change.key.resource.clone())
+                    .or_default();
+                replaced.insert(
+                    change.revision,
+                    (OVERHEAD_BYTES + before.bytes.len()) as u64,
+                );
+            }
+        }
         self.note_stop(envelope);
         match &envelope.happened {
             EventKind::Bootstrapped { level, .. } | EventKind::VersionRaised { level } => {
@@ -86,7 +103,12 @@ impl Retained {
                 }
                 for (resource, horizon) in &horizons.resources {
                     let own = self.policy.resources.get(resource).copied();
-                    self.check(resource, *horizon, envelope, own.unwrap_or(all))?;
+                    match self.check(resource, *horizon, envelope, own.unwrap_or(all)) {
+                        Err(_) if self.size_allows_own(resource, *horizon) => {
+                            self.prunings_by_size += 1
+                        }
+                        result => result?,
+                    }
                 }
             }
             EventKind::RenewalsExpired { before } => {
@@ -151,6 +173,17 @@ impl Retained {
     fn size_allows(&self, horizon: u64) -> bool {
         let remaining: u64 = self.sizes.range(horizon..).map(|(_, bytes)| bytes).sum();
         let is_reached = |max_bytes: u64| remaining >= max_bytes * MIN_SIZE_PERCENT / 100;
+        self.policy.max_bytes.is_some_and(is_reached) && !self.passes_hold(horizon)
+    }
+
+    /// The same for a resource's own horizon: enough of its old versions remain.
+    fn size_allows_own(&self, resource: &str, horizon: u64) -> bool {
+        let replaced = self.replaced.get(resource).into_iter();
+        let remaining: u64 = replaced
+            .flat_map(|sizes| sizes.range(horizon..))
+            .map(|(_, bytes)| bytes)
+            .sum();
+        let is_reached = |max_bytes: u64| remaining >= max_bytes * MIN_OLD_VERSIONS_PERCENT / 100;
         self.policy.max_bytes.is_some_and(is_reached) && !self.passes_hold(horizon)
     }
 

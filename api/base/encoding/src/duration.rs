@@ -19,6 +19,8 @@ const GO: &[(&str, i64)] = &[
     ("h", HOUR),
 ];
 const CALENDAR: &[(&str, i64)] = &[("d", DAY), ("w", 7 * DAY), ("y", 365 * DAY)];
+/// The longest month, so that a number of months covers as many of the calendar.
+const MONTH: &[(&str, i64)] = &[("mo", 31 * DAY)];
 const OPENAPI: &[(&str, i64)] = &[("hr", HOUR), ("d", DAY), ("w", 7 * DAY), ("wk", 7 * DAY)];
 const OPENAPI_PREFIXES: &[(&str, i64)] = &[
     ("nano", 1),
@@ -38,6 +40,8 @@ pub enum Units {
     Go,
     /// Also `d`, `w` and `y`, for the command line.
     Calendar,
+    /// Also `mo`, for how long data is kept.
+    Retention,
     /// OpenAPI's format `duration`: also `3d` and `2 Weeks`.
     OpenApi,
 }
@@ -51,6 +55,7 @@ impl Units {
         let row = match self {
             Self::Go => find(&[], name),
             Self::Calendar => find(CALENDAR, name),
+            Self::Retention => find(CALENDAR, name).or(find(MONTH, name)),
             Self::OpenApi => {
                 let name = name.trim().to_lowercase();
                 let mut words = OPENAPI_PREFIXES.iter();
@@ -83,6 +88,29 @@ pub fn signed(text: &str, units: Units) -> Result<i64, Error<'_>> {
 /// Without a sign, and with a unit after every number.
 pub fn unsigned(text: &str, units: Units) -> Result<u128, Error<'_>> {
     sum(text, units, u128::MAX)
+}
+
+/// Why a text does not say how long data is kept.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RetentionError {
+    #[error("the duration '{0}' needs a unit, as in {0}d for days")]
+    NoUnit(u64),
+    #[error(
+        "invalid duration '{0}': expected a value in whole seconds, such as 90s, 30m (minutes), 12h, 90d, 2w, 6mo or 1y"
+    )]
+    Invalid(String),
+}
+
+/// How long data is kept, in seconds. A bare number is refused, because a wrong guess of its unit would delete data.
+pub fn retention_s(text: &str) -> Result<u64, RetentionError> {
+    if let Ok(number) = text.parse() {
+        return Err(RetentionError::NoUnit(number));
+    }
+    unsigned(text, Units::Retention)
+        .ok()
+        .filter(|nanos| nanos % SECOND as u128 == 0)
+        .and_then(|nanos| u64::try_from(nanos / SECOND as u128).ok())
+        .ok_or_else(|| RetentionError::Invalid(text.to_owned()))
 }
 
 fn sum(mut rest: &str, units: Units, max: u128) -> Result<u128, Error<'_>> {
@@ -147,6 +175,8 @@ mod tests {
             ("1d", Go, Err(UnknownUnit("d"))),
             ("1y1w1d", Calendar, Ok(373 * DAY)),
             ("1hr", Calendar, Err(UnknownUnit("hr"))),
+            ("6mo", Calendar, Err(UnknownUnit("mo"))),
+            ("6mo1d6m", Retention, Ok(187 * DAY + 360 * SECOND)),
             ("2 Weeks 1hr", OpenApi, Ok(14 * DAY + HOUR)),
             ("1y", OpenApi, Err(UnknownUnit("y"))),
         ] {

@@ -37,6 +37,9 @@ pub struct Change {
     /// In a search: a mirror or an import found the object when it began. Nobody changed it then.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub baseline: bool,
+    /// In a search: the versions before and after the change have been pruned, so it has no diff and no object.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub pruned: bool,
     /// The fields that an update changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diff: Option<Vec<FieldChange>>,

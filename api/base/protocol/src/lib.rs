@@ -33,6 +33,7 @@ mod replay;
 mod restore;
 mod retention;
 mod retention_policy;
+pub mod retention_syntax;
 pub mod routes;
 mod shell;
 mod status;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub struct HoldRequest {
     /// Up to 253 letters, digits, `-`, `.` or `_`.
     pub name: String,
-    /// A revision or an RFC 3339 time. The default for a new hold is the newest revision.
+    /// A revision, an RFC 3339 time, `oldest` for all retained history, or `now`. A request without it is refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
 }

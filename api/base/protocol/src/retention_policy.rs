@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Not;
 
-/// Changes to the policy. A retention is a duration (`90d`), a number of revisions, or `forever`. What is left out stays as it is.
+/// Changes to the policy. A retention is a duration (`90d`, `6mo`), a number of revisions (`1000revisions`), or `forever`. What is left out stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct RetentionRequest {

@@ -117,10 +117,10 @@ pub fn source(id: &str, node: &str) -> Value {
 
 /// Parses a value of [`KEEP_PARAMETER`] into milliseconds.
 pub fn parse_keep_ms(period: &str) -> Result<i64, &'static str> {
-    match duration::signed(period, Units::Calendar) {
+    match duration::signed(period, Units::Retention) {
         Ok(nanos @ 0..) => Ok(nanos / MILLISECOND),
         _ => Err(
-            "must be a duration such as 30m, 24h or 7d, or 0 to delete a released volume at once",
+            "must be a duration such as 30m, 24h, 7d or 6mo, or 0 to delete a released volume at once",
         ),
     }
 }

@@ -58,7 +58,7 @@ pub async fn run(replica: Replica) {
             || !replica.node().status().leads()
         {
             state.set_blocker(None);
-        } else if is_pass || meter::horizon_for(&replica, max_bytes).await.is_some() {
+        } else if is_pass || meter::exceeds(&replica, max_bytes).await {
             advance_horizons(&replica, &state.flags()).await;
         }
     }
@@ -72,8 +72,12 @@ fn max_bytes(replica: &Replica) -> Option<u64> {
 pub async fn advance_horizons(replica: &Replica, flags: &HistoryRetention) {
     let rules = || Rules::of(replica.view().settings.policy.as_ref(), flags);
     let first = rules();
-    let by_size = meter::horizon_for(replica, first.max_bytes).await;
-    if plan(replica, &first, by_size, Limits::default()) == Plan::default() {
+    let by_size = meter::horizons_for(replica, first.max_bytes).await;
+    let by_size = by_size.unwrap_or_else(|error| {
+        tracing::warn!(%error, "failed to choose the history to prune for the size bound; retrying");
+        Horizons::default()
+    });
+    if plan(replica, &first, &by_size, Limits::default()) == Plan::default() {
         replica.retention().set_blocker(None);
         return;
     }
@@ -93,7 +97,7 @@ pub async fn advance_horizons(replica: &Replica, flags: &HistoryRetention) {
         pinned_renewals: pins::floor_of_renewals(&pins),
         archived,
     };
-    let plan = plan(replica, &first, by_size, limits);
+    let plan = plan(replica, &first, &by_size, limits);
     replica.retention().set_blocker(plan.blocker);
     if plan.horizons != Horizons::default() {
         propose_command(replica, Command::Prune(plan.horizons), unchanged.clone()).await;

@@ -35,6 +35,16 @@ pub struct Chain {
     pub segments: Vec<(StoredFile, SegmentHead)>,
     /// Events that are in two of its files.
     pub(super) twice: u64,
+    /// If it is present, a load reads it in place of the base.
+    pub(super) inherited: Option<Box<Inherited>>,
+}
+
+/// The history before a recovered cluster's base, from an ancestor's archive.
+#[derive(Clone, Debug)]
+pub(super) struct Inherited {
+    pub chain: Chain,
+    /// It is read up to this revision: the base's, or the one before the base's event. The ancestor may have gone on differently.
+    pub last: u64,
 }
 
 impl Chain {
@@ -49,6 +59,7 @@ impl Chain {
             base,
             segments: Vec::new(),
             twice: 0,
+            inherited: None,
         };
         for (file, head) in segments {
             let (after, digest) = (chain.last(), chain.digest());
@@ -63,6 +74,14 @@ impl Chain {
             chain.segments.push((file.clone(), head.clone()));
         }
         chain
+    }
+
+    /// The chains that a load up to revision `last` reads, oldest first, each with the revision at which its part ends.
+    pub(super) fn parts(&self, last: u64) -> Vec<(&Self, u64)> {
+        let inherited = self.inherited.as_ref();
+        let mut parts = inherited.map_or_else(Vec::new, |it| it.chain.parts(it.last));
+        parts.push((self, last));
+        parts
     }
 
     /// The first revision that can be restored.
@@ -147,7 +166,8 @@ impl Chain {
             .segments
             .iter()
             .flat_map(|(_, head)| head.without.clone());
-        of_base.chain(of_segments).collect()
+        let inherited = self.inherited.iter().flat_map(|it| it.chain.without());
+        of_base.chain(of_segments).chain(inherited).collect()
     }
 
     /// From when on those resources are whole, in a load that ends at revision `last`.
@@ -156,6 +176,9 @@ impl Chain {
         let mut omissions = base.map(|base| base.omissions.clone()).unwrap_or_default();
         for (_, head) in self.segments.iter().filter(|(_, head)| head.first <= last) {
             omissions.add(&head.omissions);
+        }
+        if let Some(inherited) = &self.inherited {
+            omissions.add(&inherited.chain.omissions(inherited.last));
         }
         omissions
     }

@@ -6,6 +6,7 @@
 //! Files are immutable, so several writers can share an archive: the
 //! first one wins, and the others would have written the same history.
 
+mod ancestors;
 mod archived_keys;
 pub mod archiver;
 pub mod authority;
@@ -56,6 +57,7 @@ mod unlock;
 mod verify;
 pub mod write;
 
+pub use ancestors::cluster_at;
 pub use archive_planner::merges::SEGMENT_BYTES;
 pub use archive_planner::{Policy, SegmentName};
 pub use archived_keys::ArchivedKeys;

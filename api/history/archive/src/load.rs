@@ -1,5 +1,6 @@
 //! Loads a chain into a new database, checking every checksum and digest.
 
+use super::ancestors;
 use super::chains::{Heads, MAX_SCANS};
 use super::{Archive, ArchiveError, Chain, Chains, Progress, READS, Step, StoredFile, file_error};
 use bytes::Bytes;
@@ -115,13 +116,16 @@ async fn load_once(
     database: &str,
     on_progress: &mut impl Fn(Progress),
 ) -> Result<Loaded, ArchiveError> {
-    let mut segments = chain.segments.clone();
-    segments.retain(|(_, head)| head.first <= last);
-    let bytes = Chain {
-        segments: segments.clone(),
-        ..chain.clone()
-    }
-    .bytes();
+    let parts = chain.parts(last);
+    let first_base = parts.first().and_then(|(oldest, _)| oldest.base.as_ref());
+    let pages = first_base.into_iter().flat_map(|base| &base.pages);
+    let segments = parts
+        .iter()
+        .flat_map(|(part, last)| segments_to(part, *last));
+    let bytes = pages
+        .chain(segments.map(|(file, _)| file))
+        .map(|file| file.bytes)
+        .sum();
     let mut progress = Progress {
         step: Step::Loading,
         done: 0,
@@ -140,9 +144,9 @@ async fn load_once(
         Some(directory) => Loader::new(directory, database, &config, []).map_err(of(database))?,
         None => Loader::without_database(),
     };
-    let mut loader = loader.with_omissions(omissions, last).up_to(last);
+    let mut loader = loader.with_omissions(omissions, last);
     let mut begins = None;
-    if let Some(base) = &chain.base {
+    if let Some(base) = first_base {
         let reads = Vec::from_iter(base.pages.iter().map(|page| read_with_retry(archive, page)));
         let mut reads = futures::stream::iter(reads).buffered(READS);
         for (page, number) in base.pages.iter().zip(0..) {
@@ -165,14 +169,51 @@ async fn load_once(
         }
         begins = directory.map(|_| loader.view().clone());
     }
-    let (mut events, mut scans) = (0, 0);
-    loop {
-        let before = loader.view().revision;
-        let end = replay(archive, &segments, &mut loader, |added, file| {
+
+    let mut events = 0;
+    for (part, last) in parts {
+        loader = loader.up_to(last);
+        if let Some(base) = part.base.as_ref().filter(|_| part.inherited.is_some()) {
+            let joint = ancestors::joint(part.cluster, base, loader.view());
+            events += blocking(|| loader.segment(joint)).map_err(of(database))?;
+        }
+        replay_until(archive, part, last, &mut loader, |added, file| {
             events += added;
             file_loaded(file);
-        });
-        let Err(error) = end.await else { break };
+        })
+        .await?;
+    }
+
+    let view = loader.finish().map_err(of(database))?;
+    Ok(Loaded {
+        events,
+        view,
+        begins,
+    })
+}
+
+fn segments_to(chain: &Chain, last: u64) -> impl Iterator<Item = &(StoredFile, SegmentHead)> {
+    chain
+        .segments
+        .iter()
+        .filter(move |(_, head)| head.first <= last)
+}
+
+/// Loads a chain's own segments up to revision `last`, even if they are merged meanwhile.
+async fn replay_until(
+    archive: &Archive,
+    chain: &Chain,
+    last: u64,
+    loader: &mut Loader,
+    mut on_progress: impl FnMut(u64, &StoredFile),
+) -> Result<(), ArchiveError> {
+    let mut segments = Vec::from_iter(segments_to(chain, last).cloned());
+    let mut scans = 0;
+    loop {
+        let before = loader.view().revision;
+        let Err(error) = replay(archive, &segments, loader, &mut on_progress).await else {
+            return Ok(());
+        };
         let after = loader.view().revision;
         scans = if after > before { 1 } else { scans + 1 };
         if !error.is_not_found() || scans > MAX_SCANS {
@@ -181,12 +222,6 @@ async fn load_once(
         // It was made part of a longer one meanwhile.
         segments = rest(archive, chain, after, last).await?.ok_or(error)?;
     }
-    let view = loader.finish().map_err(of(database))?;
-    Ok(Loaded {
-        events,
-        view,
-        begins,
-    })
 }
 
 /// Loads segments one after the other, and fetches ahead. `on_progress` is called with each file, and how many events it added.

@@ -314,7 +314,7 @@ fn happened(happened: &EventKind) -> String {
             format!("history pruned: {}", gone.join(", "))
         }
         EventKind::RetentionSet(policy) => {
-            let policy = crate::retention_syntax::summary(policy);
+            let policy = protocol::retention_syntax::summary(policy);
             format!("retention policy set: {policy}")
         }
         EventKind::RenewalsExpired { before } => {

@@ -23,12 +23,13 @@ pub async fn serve(call: &RequestContext, name: Option<&str>) -> Result<Reply, S
     }
 }
 
+async fn latest(call: &RequestContext) -> Result<View, StatusError> {
+    let view = call.replica().linearizable(call.deadline).await;
+    view.map_err(|error| unavailable(&error))
+}
+
 async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
-    let view = call
-        .replica()
-        .linearizable(call.deadline)
-        .await
-        .map_err(|error| unavailable(&error))?;
+    let view = latest(call).await?;
     let items = view
         .retention
         .holds()
@@ -59,18 +60,15 @@ async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
             "a hold's name must consist of 1 to 253 letters, digits, '-', '.' or '_'",
         ));
     }
-    let revision = match &asked.at {
+    let revision = match asked.at.as_deref() {
+        Some("oldest") => latest(call).await?.retention.horizon(),
+        Some("now") => latest(call).await?.revision,
         Some(at) => {
             let moment = Moment::named(call.replica(), at, call.deadline).await?;
             // A revision inside an event is read as of that event's end, and is to be kept itself: an object's version may lie before it.
             at.parse().unwrap_or(moment.revision())
         }
-        None => {
-            let view = call.replica().linearizable(call.deadline).await;
-            let view = view.map_err(|error| unavailable(&error))?;
-            not_held(&view, &asked.name)?;
-            view.revision
-        }
+        None => return Err(missing_start(&latest(call).await?, &asked.name)),
     };
     let command = Command::Hold {
         name: asked.name.as_str().into(),
@@ -94,16 +92,18 @@ async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
     ))
 }
 
-/// A hold that is there moves only where it is told to: from now on it would keep nothing of what it has kept so far.
-fn not_held(view: &View, name: &str) -> Result<(), StatusError> {
+/// There is no default: a hold from now on would keep nothing of what has happened, and one from the start can fill the disks.
+fn missing_start(view: &View, name: &str) -> StatusError {
     let mut holds = view.retention.holds();
     match holds.find(|(held, _)| held.as_str() == name) {
-        None => Ok(()),
+        None => StatusError::bad_request(
+            "a new hold needs \"at\" (--at): oldest for all retained history, now, a revision or a time",
+        ),
         Some((_, revision)) => {
             let why = format!(
                 "hold {name} already exists at revision {revision}; move it with --at, or remove it with --release"
             );
-            Err(StatusError::new(409, "Conflict", why, Value::Null))
+            StatusError::new(409, "Conflict", why, Value::Null)
         }
     }
 }

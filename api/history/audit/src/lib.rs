@@ -19,7 +19,6 @@ pub mod objects;
 pub mod policy_check;
 pub mod query;
 pub mod resource;
-pub mod retention_syntax;
 pub mod rights;
 pub mod stored_history;
 pub mod unseen;

@@ -2,7 +2,7 @@
 
 use super::{Replay, Request};
 use apiserver::catalogs::Catalogs;
-use archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
+use archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, cluster_at, select_cluster};
 use audit::viewer::Viewer;
 use eventstore_disk::{Store, StoreConfig};
 use kinds::catalog::Catalog;
@@ -37,8 +37,10 @@ pub async fn of_backup(
         Moment::parse(request.to.as_deref())?,
     ];
     let cluster = select_cluster(archive, cluster).await?;
+    let oldest = cluster_at(archive, cluster, moments[0]).await?;
+    let cluster = cluster_at(archive, cluster, moments[1]).await?;
     let moments = [
-        moments[0].resolve(archive, cluster).await?,
+        moments[0].resolve(archive, oldest).await?,
         moments[1].resolve(archive, cluster).await?,
     ];
     let start = match moments[0] {
@@ -51,6 +53,9 @@ pub async fn of_backup(
         Some(start) => Chains::from_latest_base(archive, cluster, start).await?,
         None => Chains::of(archive, cluster).await?,
     };
+    let chains = chains
+        .with_ancestors(archive, start.unwrap_or(Moment::Revision(0)))
+        .await?;
     let newest = chains.all.iter().map(|chain| chain.last()).max();
     let mut named = moments.into_iter().filter(|moment| *moment != Moment::End);
     let moment = named.find(|moment| chains.holding(*moment).is_ok());

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
-use archive::{Archive, Opened, keyring};
+use archive::{Archive, Moment, Opened, keyring};
 use uuid::Uuid;
 
 use crate::recovery_key;
@@ -58,6 +58,18 @@ pub async fn choose_cluster(archive: &Archive, named: Option<Uuid>) -> Result<Uu
         eprint_line(note);
     }
     Ok(choice.cluster)
+}
+
+/// The cluster whose backup has a moment of `cluster`'s history. Tells the user if that is an ancestor. Open its Secrets with the keys
+/// of `cluster`, so that a shred since the recovery holds.
+pub async fn cluster_at(archive: &Archive, cluster: Uuid, moment: Moment) -> Result<Uuid> {
+    let found = archive::cluster_at(archive, cluster, moment).await?;
+    if found != cluster {
+        eprint_line(&format!(
+            "Reading the backup of its ancestor {found}, because its own begins after that moment."
+        ));
+    }
+    Ok(found)
 }
 
 /// For a command that must not guess.

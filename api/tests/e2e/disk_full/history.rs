@@ -68,7 +68,7 @@ fn check_reads(small: &SmallCluster, revision: u64) {
 
 /// Keeps `revisions` of history. Every server then takes writes, and gets at least `freed` bytes above its reserve, and its ballast back.
 fn recover(small: &SmallCluster, revisions: u64, freed: usize) {
-    small.reckon(&format!("retention set --all {revisions}"));
+    small.reckon(&format!("retention set --all {revisions}revisions"));
     for (api, disk) in small.apis().iter().zip(&small.disks) {
         wait::until("space to be freed", RECOVERY_S, || {
             let free = api.metric("reckon_disk_free_bytes");

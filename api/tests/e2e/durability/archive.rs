@@ -105,7 +105,7 @@ fn a_moment_before_the_damage_is_recovered_with_the_revocations_after_it() {
 #[test]
 #[ignore = "long"]
 fn full_a_moment_before_a_gap_keeps_later_revocations_shreds_and_keys() {
-    let mut lab = Lab::new(1, "--history-retention 100").form(1);
+    let mut lab = Lab::new(1, "--history-retention 100revisions").form(1);
     lab.sh("reckon kubeconfig --user former --group system:masters > former; for name in db leaked; do kubectl create secret generic $name --from-literal=v=1; done");
     let moment = lab.status(1)["revision"].as_u64().unwrap();
     lab.sh("reckon backup create --to $URL");
@@ -188,7 +188,7 @@ fn full_a_restart_does_not_create_the_unmounted_directory_of_a_moved_archive() {
 #[test]
 #[ignore = "long"]
 fn full_an_empty_mount_point_is_left_alone_and_the_retention_flag_waits() {
-    let lab = Lab::new(1, "--archive $URL --history-retention 100").form(1);
+    let lab = Lab::new(1, "--archive $URL --history-retention 100revisions").form(1);
     let archived = lab.proved(1);
     lab.stop(1);
     lab.sh("mv archive disk; mkdir archive");

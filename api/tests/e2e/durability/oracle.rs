@@ -334,7 +334,7 @@ fn full_every_acknowledged_write_is_in_the_past_and_in_each_recovery() {
     oracle.lab.sh(BASE);
     let mut start = now(&oracle.apis());
     oracle.under_load(&[
-        Run("reckon retention set --all 1200"),
+        Run("reckon retention set --all 1200revisions"),
         Crash(&[2]),
         Run("reckon backup expire --from $URL --retention 1s"),
         Crash(&[1, 2, 3]),

@@ -40,7 +40,7 @@ fn fill(lab: &Lab, mebibytes: usize) -> bool {
 #[ignore = "long"]
 fn full_an_absent_or_damaged_server_returns_when_history_is_at_its_bound() {
     let (lab, _disks) = on_disks(3, 256, "");
-    while lab.status(1)["horizon"] == 0 {
+    while lab.status(1)["horizons"]["configmaps"].is_null() {
         assert!(fill(&lab, 5));
     }
     lab.stop(3);

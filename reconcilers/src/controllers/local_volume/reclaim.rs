@@ -107,6 +107,10 @@ fn reclaim(
     now: Time,
 ) -> Decision {
     let node = &local.node;
+    if let Some(why) = unreadable_period(cached, local) {
+        return wait(why);
+    }
+
     let until = kept_until(world, cached, local, now);
     if let Some(until) = until
         && cached.meta.annotation(DISK_PRESSURE_ANNOTATION).is_none()
@@ -145,6 +149,36 @@ fn reclaim(
     }
 }
 
+/// Why the volume stays until a user corrects an annotation. Disk pressure ends that as it ends any period.
+fn unreadable_period(cached: &CachedObject, local: &LocalVolume) -> Option<String> {
+    let has = |name| cached.meta.annotation(name).is_some();
+    let is_waiting = matches!(local.state, State::Present | State::Missing);
+    if !is_waiting || is_given_up(cached) || has(DISK_PRESSURE_ANNOTATION) {
+        return None;
+    }
+
+    // A recorded deadline replaces the period.
+    let (name, expected) = match cached.meta.annotation(KEPT_UNTIL_ANNOTATION) {
+        Some(deadline) if Time::parse(deadline).is_some() => return None,
+        Some(_) => (KEPT_UNTIL_ANNOTATION, "must be an RFC 3339 time"),
+        None => {
+            let period = cached.meta.annotation(KEEP_ANNOTATION)?;
+            (KEEP_ANNOTATION, local_volume::parse_keep_ms(period).err()?)
+        }
+    };
+    Some(format!(
+        "its data is kept until you correct its annotation {name}, which {expected}"
+    ))
+}
+
+/// Whether the PersistentVolume was deleted during its period.
+fn is_given_up(cached: &CachedObject) -> bool {
+    let has = |name| cached.meta.annotation(name).is_some();
+    cached.object.is_terminating()
+        && has(KEPT_UNTIL_ANNOTATION)
+        && !has(DELETED_WHILE_BOUND_ANNOTATION)
+}
+
 /// The end of a released volume's period, which begins now unless one is recorded. None: the volume is to be deleted.
 fn kept_until(
     world: &World,
@@ -152,11 +186,7 @@ fn kept_until(
     local: &LocalVolume,
     now: Time,
 ) -> Option<Time> {
-    let has = |name| cached.meta.annotation(name).is_some();
-    let is_given_up = cached.object.is_terminating()
-        && has(KEPT_UNTIL_ANNOTATION)
-        && !has(DELETED_WHILE_BOUND_ANNOTATION);
-    if world.level < VERSION_RECOVERY || is_given_up {
+    if world.level < VERSION_RECOVERY || is_given_up(cached) {
         return None;
     }
     let until = match (local.state, recorded_deadline(world, cached)) {

@@ -4,6 +4,7 @@
 
 mod coverage;
 mod moment;
+mod retention_syntax;
 
 use eventstore::json::{MAX_DEPTH, RESERVED_KEY};
 use protocol::*;

@@ -1,18 +1,20 @@
-//! The size of retained history, its growth, and the horizon that the size bound calls for.
+//! The size of retained history, its growth, and the horizons that the size bound calls for.
 
 use super::rules::Rules;
-use super::{revision_at, sample};
+use super::{old_versions, revision_at, sample};
 use crate::Replica;
 use crate::retention_state::Size;
-use crate::retention_state::estimate::Meter;
+use crate::retention_state::estimate::{Choice, Meter};
 use crate::retention_state::ledger::Ledger;
-use eventstore::Retain;
+use eventstore::{Horizons, Retain, View};
 use eventstore_disk::ReadError;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// This long after a horizon moved, the database is taken to have freed what it will.
 const SETTLE: Duration = Duration::from_secs(15 * 60);
+/// A choice of horizons needs a sample of all history. While a hold or the archive blocks it, it is reused for this long.
+const CHOICE_LIFETIME: Duration = Duration::from_secs(60);
 /// The most events, and about the most bytes, that one measurement reads for new revisions.
 const READ_EVENTS: u64 = 2_048;
 const READ_BYTES: u64 = 64 << 20;
@@ -39,18 +41,78 @@ async fn sample_events(replica: &Replica, events: u64) -> Result<Size, ReadError
     Ok(size)
 }
 
-/// The horizon that brings history within the bound, as of the last measurement; `None` if it is within it.
-pub async fn horizon_for(replica: &Replica, max_bytes: Option<u64>) -> Option<u64> {
+/// Whether history was over the bound at the last measurement.
+pub(crate) async fn exceeds(replica: &Replica, max_bytes: Option<u64>) -> bool {
     let meter = replica.retention().meter.lock().await;
-    meter.horizon_for(max_bytes?)
+    max_bytes.is_some_and(|max| meter.horizon_for(max).is_some())
+}
+
+/// The horizons that bring history within the bound; none if it was within it at the last measurement. It may read from the disk, at a
+/// bounded cost.
+pub async fn horizons_for(
+    replica: &Replica,
+    max_bytes: Option<u64>,
+) -> Result<Horizons, ReadError> {
+    let mut meter = replica.retention().meter.lock().await;
+    let Some(max_bytes) = max_bytes.filter(|max| meter.horizon_for(*max).is_some()) else {
+        return Ok(Horizons::default());
+    };
+    seams::blocking(|| choose(&mut meter, replica, max_bytes))
+}
+
+fn choose(meter: &mut Meter, replica: &Replica, max_bytes: u64) -> Result<Horizons, ReadError> {
+    // A size from before the last pruning would have the same excess pruned twice.
+    let view = replica.view();
+    if unchanged_since(meter, &view).is_none() {
+        replica
+            .retention()
+            .set_size(update(meter, replica, READ_EVENTS)?);
+    }
+
+    if let Some(choice) = &meter.choice
+        && choice.max_bytes == max_bytes
+        && choice.at.elapsed() < CHOICE_LIFETIME
+    {
+        return Ok(choice.horizons.clone());
+    }
+
+    let resources = old_versions::sample(replica.store(), &view.retention, &mut meter.ledger)?;
+    // The sample mixes two states if a horizon has moved meanwhile. The next check repeats it.
+    if replica.view().retention != view.retention {
+        return Ok(Horizons::default());
+    }
+
+    let horizons = old_versions::horizons(meter, resources, max_bytes);
+    meter.choice = (horizons != Horizons::default()).then(|| Choice {
+        max_bytes,
+        horizons: horizons.clone(),
+        at: Instant::now(),
+    });
+    Ok(horizons)
+}
+
+fn horizons(view: &View) -> Horizons {
+    let resources = view.retention.resources();
+    Horizons {
+        all: view.retention.horizon(),
+        resources: resources.map(|(name, at)| (name.clone(), at)).collect(),
+    }
+}
+
+/// Since when the meter has seen the view's horizons; `None` if they are new to it.
+fn unchanged_since(meter: &Meter, view: &View) -> Option<Instant> {
+    let (known, since) = meter.horizons.as_ref()?;
+    (*known == horizons(view)).then_some(*since)
 }
 
 fn update(meter: &mut Meter, replica: &Replica, events: u64) -> Result<Size, ReadError> {
     let (store, view) = (replica.store(), replica.view());
-    let horizons = (view.retention.horizon(), view.retention.complete_from());
-    let unchanged = meter.horizons.filter(|(known, _)| *known == horizons);
-    let since = unchanged.map_or_else(Instant::now, |(_, since)| since);
-    meter.horizons = Some((horizons, since));
+    let since = unchanged_since(meter, &view);
+    if since.is_none() {
+        meter.choice = None;
+    }
+    let (horizons, since) = (horizons(&view), since.unwrap_or_else(Instant::now));
+    meter.horizons = Some((horizons.clone(), since));
 
     let first = view.retention.horizon().max(1);
     let budget = sample::budget(store, events, READ_BYTES);
@@ -60,6 +122,17 @@ fn update(meter: &mut Meter, replica: &Replica, events: u64) -> Result<Size, Rea
         .update(first..view.revision + 1, budget, measure);
     // What a failed update has added would otherwise count as old.
     let added = added.inspect_err(|_| meter.ledger = Ledger::default())?;
+
+    // A resource's horizon shrinks old spans. Their gradual refresh is too slow once the size decides what is pruned.
+    let rules = Rules::of(view.settings.policy.as_ref(), &replica.retention().flags());
+    let is_over = |max: u64| meter.bytes_with(added) > max as f64;
+    if meter.measured_resources != horizons.resources && rules.max_bytes.is_some_and(is_over) {
+        let measured = meter
+            .ledger
+            .remeasure(view.retention.complete_from(), measure);
+        measured.inspect_err(|_| meter.ledger = Ledger::default())?;
+        meter.measured_resources = horizons.resources;
+    }
     meter.calibrate(added, store.disk_usage()?, since.elapsed() >= SETTLE);
 
     let now = replica.clock();
@@ -81,7 +154,6 @@ fn update(meter: &mut Meter, replica: &Replica, events: u64) -> Result<Size, Rea
     let per_s = |amount: f64| amount / period_s as f64;
     let bytes_per_s = per_s(meter.scale * meter.ledger.bytes_from(from));
     let revisions_per_s = per_s((view.revision + 1).saturating_sub(from) as f64);
-    let rules = Rules::of(view.settings.policy.as_ref(), &replica.retention().flags());
     Ok(Size {
         bytes: meter.bytes() as u64,
         growth_bytes_per_day: (bytes_per_s * DAY_S as f64) as u64,

@@ -3,6 +3,7 @@
 pub mod budget;
 pub mod defaults;
 pub mod meter;
+mod old_versions;
 pub mod peers;
 pub mod plan;
 pub mod rules;

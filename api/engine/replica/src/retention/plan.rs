@@ -6,6 +6,7 @@ use crate::Replica;
 pub use crate::retention_state::Blocker;
 use eventstore::{EventKind, Horizons, Retain, Time};
 use eventstore_disk::ReadError;
+use std::collections::BTreeMap;
 
 /// The smallest advance of a horizon by a rule, because each advance is itself an event.
 const STEP_REVISIONS: u64 = 100;
@@ -34,8 +35,8 @@ pub struct Plan {
     pub blocker: Option<Blocker>,
 }
 
-/// `by_size` is the horizon that the size bound calls for.
-pub fn plan(replica: &Replica, rules: &Rules, by_size: Option<u64>, limits: Limits) -> Plan {
+/// `by_size` has the horizons that the size bound calls for.
+pub fn plan(replica: &Replica, rules: &Rules, by_size: &Horizons, limits: Limits) -> Plan {
     let view = replica.view();
     let retention = &view.retention;
     let held = retention.floor();
@@ -49,17 +50,28 @@ pub fn plan(replica: &Replica, rules: &Rules, by_size: Option<u64>, limits: Limi
         (to >= from + STEP_REVISIONS || (to > from && Some(to) == held)).then_some(to)
     };
     let prune = |from: u64, rule: Rule| advance(from, rule, [limits.pinned, limits.archived]);
-    let bounded = by_size.map(|to| within(to, [limits.pinned, limits.archived]));
-    let all = prune(retention.horizon(), rules.all).max(bounded);
+    let bounded = |to: u64| within(to, [limits.pinned, limits.archived]);
+    let all = prune(retention.horizon(), rules.all).max(Some(bounded(by_size.all)));
     let all = all.filter(|to| *to > retention.horizon()).unwrap_or(0);
-    let resources = rules.resources.iter().filter_map(|(resource, rule)| {
+
+    let by_rule = rules.resources.iter().filter_map(|(resource, rule)| {
         let to = prune(retention.horizon_of(resource), *rule)?;
         Some((resource.clone(), to))
     });
+    let mut resources = BTreeMap::from_iter(by_rule);
+    for (resource, to) in &by_size.resources {
+        let to = bounded(*to);
+        if to > retention.horizon_of(resource) {
+            let own = resources.entry(resource.clone()).or_default();
+            *own = to.max(*own);
+        }
+    }
+
     let renewals_from = retention.renewals_horizon().max(retention.horizon());
     let renewals_limits = [limits.pinned_renewals, None];
-    let wanted = by_size.unwrap_or(0).min(view.revision);
-    let stop = bounded.filter(|to| all.max(*to) < wanted);
+    let wanted = by_size.resources.iter().map(|(_, to)| *to);
+    let wanted = wanted.fold(by_size.all, u64::max).min(view.revision);
+    let stop = Some(bounded(wanted)).filter(|to| *to < wanted);
     let blocker = stop.map(|revision| {
         match retention.holds().find(|(_, held)| *held == revision) {
             Some((name, _)) => Blocker::Hold {
@@ -76,7 +88,7 @@ pub fn plan(replica: &Replica, rules: &Rules, by_size: Option<u64>, limits: Limi
     Plan {
         horizons: Horizons {
             all,
-            resources: resources.collect(),
+            resources: resources.into_iter().collect(),
         },
         renewals: advance(renewals_from.max(all), rules.renewals, renewals_limits),
         blocker,

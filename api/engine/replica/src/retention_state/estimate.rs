@@ -5,10 +5,11 @@
 //! ledger, scaled to the database whenever that is the better figure.
 
 use super::ledger::Ledger;
+use eventstore::{Horizons, Text};
 use tokio::time::Instant;
 
 /// History over the bound is pruned to this share of it, so that horizons move in few steps.
-const PRUNE_TO: f64 = 0.9;
+pub(crate) const PRUNE_TO: f64 = 0.9;
 /// The most by which the ledger is scaled up. A database that fails to free space then costs at most half of the history.
 const SCALE_MAX: f64 = 2.0;
 
@@ -16,8 +17,19 @@ const SCALE_MAX: f64 = 2.0;
 pub(crate) struct Meter {
     pub ledger: Ledger,
     pub scale: f64,
-    /// The global horizon and the highest of the resources', and since when they have these values.
-    pub horizons: Option<((u64, u64), Instant)>,
+    /// The horizons at the last measurement, and since when they have these values.
+    pub horizons: Option<(Horizons, Instant)>,
+    /// The resources' horizons that the whole ledger takes into account.
+    pub measured_resources: Vec<(Text, u64)>,
+    /// It is dropped when a horizon moves.
+    pub choice: Option<Choice>,
+}
+
+/// The horizons that were chosen for a size bound.
+pub(crate) struct Choice {
+    pub max_bytes: u64,
+    pub horizons: Horizons,
+    pub at: Instant,
 }
 
 impl Meter {
@@ -26,9 +38,14 @@ impl Meter {
         let total = self.ledger.bytes_from(0);
         let limit = match is_settled {
             true => SCALE_MAX * total,
-            false => self.scale * (total - added) + added,
+            false => self.bytes_with(added),
         };
         self.scale = limit.min(database as f64) / total.max(1.0);
+    }
+
+    /// The size before the next calibration, if `added` bytes of the ledger are new.
+    pub fn bytes_with(&self, added: f64) -> f64 {
+        self.scale * (self.ledger.bytes_from(0) - added).max(0.0) + added
     }
 
     pub fn bytes(&self) -> f64 {

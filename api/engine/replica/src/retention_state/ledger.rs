@@ -17,6 +17,10 @@ const REFRESH_SPANS: usize = 2;
 /// The updates between two measurements of a span grow by this factor, up to the maximum.
 const INTERVAL_FACTOR: u64 = 4;
 const INTERVAL_MAX: u64 = 128;
+/// A pass over all spans reads about this many events or bytes at most, and at least so many events of each span.
+const PASS_EVENTS: u64 = 16_384;
+const PASS_BYTES: u64 = 128 << 20;
+const PASS_SPAN_EVENTS_MIN: u64 = 8;
 
 #[derive(Clone, Debug)]
 struct Span {
@@ -30,6 +34,13 @@ struct Span {
 impl Span {
     fn length(&self) -> f64 {
         (self.revisions.end - self.revisions.start) as f64
+    }
+
+    /// The events to read of it in a pass over so many spans.
+    fn pass_events(&self, spans: usize) -> u64 {
+        let revision_bytes = (self.bytes / self.length()) as u64;
+        let events = PASS_EVENTS.min(PASS_BYTES / revision_bytes.max(1));
+        (events / spans as u64).max(PASS_SPAN_EVENTS_MIN)
     }
 }
 
@@ -88,6 +99,24 @@ impl Ledger {
             self.merge_smallest();
         }
         Ok(added)
+    }
+
+    /// Measures the spans that begin before a revision again, all at once. Spans are short where changes are large, so the sample
+    /// finds those.
+    pub fn remeasure<E>(
+        &mut self,
+        before: u64,
+        mut measure: impl FnMut(Range<u64>, u64) -> Result<f64, E>,
+    ) -> Result<(), E> {
+        let spans = self.spans.len();
+        for span in self
+            .spans
+            .iter_mut()
+            .take_while(|span| span.revisions.start < before)
+        {
+            span.bytes = measure(span.revisions.clone(), span.pass_events(spans))?;
+        }
+        Ok(())
     }
 
     fn merge_smallest(&mut self) {

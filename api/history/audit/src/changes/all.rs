@@ -40,6 +40,7 @@ pub(crate) fn find(
         show_secrets: false,
         objects: true,
         managers: false,
+        lists_pruned: false,
         period: Period::default(),
     };
     let mut rest = Revisions {

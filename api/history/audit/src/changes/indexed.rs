@@ -1,6 +1,7 @@
 //! Moves a search along the search index: past the largest node that has nothing to list, or through the matches of a leaf.
 
 use super::filter::Fold;
+use super::pruned::listed_from;
 use super::scan::{SEEK_COST, Scan, ScanError};
 use eventstore_disk::{Group, IndexEntry, IndexNode, ReadError};
 use seams::Order;
@@ -81,7 +82,7 @@ impl Scan<'_> {
         if group.resource.is_empty() {
             return Ok(self.viewer.sees_everything().then_some(Interest::Read));
         }
-        let horizon = self.retention.horizon_of(&group.resource);
+        let horizon = listed_from(self.search, &self.retention, &group.resource);
         if *revisions.end() < horizon
             || !self
                 .viewer

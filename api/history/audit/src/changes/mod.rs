@@ -15,6 +15,7 @@ mod helm;
 mod indexed;
 mod item;
 mod period;
+mod pruned;
 mod range;
 mod request;
 mod scan;

@@ -31,6 +31,8 @@ pub(super) struct Search {
     pub objects: bool,
     /// Whether each item names the manager of Argo CD or Flux that made it.
     pub managers: bool,
+    /// Whether changes whose versions have been pruned are listed too.
+    pub lists_pruned: bool,
     pub period: Period,
 }
 
@@ -73,6 +75,7 @@ impl Search {
             show_secrets: query.flag("showSecrets"),
             objects: query.flag("objects"),
             managers: true,
+            lists_pruned: true,
             period: Period::default(),
         })
     }

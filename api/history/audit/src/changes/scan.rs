@@ -6,6 +6,7 @@ use super::deleter::{Deleters, Deletion};
 use super::filter::Fold;
 use super::indexed::Entered;
 use super::item::{self, Item};
+use super::pruned::listed_from;
 use super::range::{Revisions, before_horizon};
 use super::request::Search;
 use crate::last_change::is_baseline;
@@ -55,7 +56,7 @@ struct Causes {
 }
 
 pub(super) struct Page {
-    items: Vec<Change>,
+    pub items: Vec<Change>,
     folded: Folded,
     /// What the next page scans.
     pub rest: Revisions,
@@ -100,7 +101,7 @@ pub(super) fn page(
         attempts += 1;
         let retention = store.view().retention.clone();
         let horizon = match &search.filter.resource {
-            Some(resource) => retention.horizon_of(resource),
+            Some(resource) => listed_from(search, &retention, resource),
             None => retention.horizon(),
         };
         if (1..horizon).contains(&revisions.from) {
@@ -160,10 +161,18 @@ impl Scan<'_> {
         while !self.is_full() {
             let Revisions { from, to } = self.page.rest;
             let from = from.max(self.page.horizon).max(1);
+            let first = key
+                .as_ref()
+                .and_then(|key| self.versions_from(key, from, to));
+            let (key, first) = (first.and(key.as_ref()), first.unwrap_or(from));
             if key.is_none() && from <= to && self.follow_index(from..=to)? {
                 continue;
             }
-            let batch = store.scan_events(key.as_ref(), from..=to, order, BATCH_BYTES)?;
+            let batch = store.scan_events(key, first..=to, order, BATCH_BYTES)?;
+            if batch.events.is_empty() && first > from {
+                self.advance(first, to);
+                continue;
+            }
             if batch.events.is_empty() {
                 self.page.rest.from = from.max(to + 1);
                 break;
@@ -287,8 +296,11 @@ impl Scan<'_> {
         let (search, resource) = (self.search, &*record.key.resource);
         let filter = &search.filter;
         let verb = Verb::of(event, Some(record));
-        if !filter.matches_verb(verb) || record.revision < self.retention.horizon_of(resource) {
+        if !filter.matches_verb(verb) {
             return Ok(());
+        }
+        if record.revision < self.retention.horizon_of(resource) {
+            return Ok(self.visit_pruned(event, record, verb)?);
         }
         let origin = Origin::of(event, resource);
         if !filter.may_match_commit(origin, verb) {

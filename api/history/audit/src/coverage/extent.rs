@@ -81,7 +81,10 @@ fn horizon(store: &Store, view: &View, resource: &str) -> Option<Start> {
         return None;
     }
     let time = time_of(store, horizon);
-    let what = format!("history before revision {horizon} ({})", time.milli());
+    let mut what = format!("history before revision {horizon} ({})", time.milli());
+    if horizon > view.retention.horizon() {
+        what = format!("the contents of {resource} in {what}");
+    }
     Some(Start::new(time, UnseenReason::Pruned, what))
 }
 

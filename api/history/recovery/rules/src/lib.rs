@@ -174,10 +174,17 @@ pub fn from_own_past(
 ) -> Result<(Vec<Step>, Notes), StatusError> {
     let end = reader.view();
     let mut plan = Plan::new(then, &end);
-    // Resources with a shorter retention stay as they are.
-    end.objects()
+    // Resources whose versions of that moment were pruned stay as they are.
+    for object in end
+        .objects()
         .filter(|it| end.retention.horizon_of(&it.key.resource) > at)
-        .for_each(|it| plan.put(it));
+    {
+        plan.put(object);
+        let is_routine = ["events", eventstore::LEASES].contains(&&*object.key.resource);
+        if object.revision() > at && !is_routine {
+            plan.not_rolled_back(&object.key, "its earlier versions were pruned");
+        }
+    }
     hidden::select(&mut plan, &end, hidden::Servers::Surviving);
     plan.keep_what_cannot_go_back(reader, at, &end, Pods::OfMoment, secrets)?;
     plan.finish()

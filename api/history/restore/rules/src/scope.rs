@@ -5,7 +5,7 @@ use crate::dependents::{Dependents, RECORDS};
 use crate::volumes::CLAIMS;
 use eventstore::{Key, Object, View};
 use kinds::catalog::Catalog;
-use kinds::kind::Kind;
+use kinds::kind::{Kind, Nature};
 use past::Moment;
 use past::set_claims::{self, STATEFUL_SETS};
 use protocol::{RestoreRequest, RestoreTarget};
@@ -131,6 +131,7 @@ impl Scope {
         view: &View,
     ) -> Result<(), StatusError> {
         for kind in catalog.stored() {
+            self.require_versions(kind, past, view)?;
             let is_chosen = match self.resources.is_empty() {
                 true => {
                     self.selector.is_some()
@@ -248,6 +249,32 @@ impl Scope {
             .into_iter()
             .map(|object| (object.key.clone(), object))
             .collect())
+    }
+
+    /// A restore of all kinds fails if the size bound has pruned one of them, because it would look complete without it. A kind that the
+    /// policy keeps for a shorter time is left alone.
+    fn require_versions(&self, kind: &Kind, past: &Moment, view: &View) -> Result<(), StatusError> {
+        let resource = kind.resource();
+        let has_all_kinds = self.is_whole || (self.selector.is_some() && self.resources.is_empty());
+        if !has_all_kinds || kind.nature != Nature::Desired || !past.has_expired(&resource) {
+            return Ok(());
+        }
+
+        let policy = view.settings.policy.as_ref();
+        let is_left_out = (!kind.namespaced && self.namespace.is_some())
+            || self
+                .exclude
+                .iter()
+                .any(|it| it.resource == resource && it.name.is_none())
+            || policy.is_some_and(|it| it.resources.contains_key(resource.as_str()));
+        if is_left_out {
+            return Ok(());
+        }
+        Err(StatusError::expired(format!(
+            "the versions of {resource} before revision {} have been pruned; restore a later moment, leave them out with --exclude {resource}, \
+             or restore from a backup",
+            view.retention.horizon_of(&resource)
+        )))
     }
 
     fn list(&self, moment: &Moment, kind: &Kind) -> Result<Vec<Arc<Object>>, StatusError> {

@@ -2,8 +2,8 @@
 
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use audit::retention_syntax as syntax;
 use eventstore::{Retain, Retention, RetentionPolicy, Text};
+use protocol::retention_syntax as syntax;
 use protocol::{Bytesize, RetentionRequest};
 use replica::retention::defaults;
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@ use super::edit::Edit;
 use super::{freed, status};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
-use audit::retention_syntax as syntax;
 use eventstore::{Command, Intent, Retain, RetentionPolicy, VERSION_RETENTION, View};
+use protocol::retention_syntax as syntax;
 use protocol::{RetentionChange, RetentionReport, RetentionRequest};
 use replica::config::HistoryRetention;
 use replica::retention::plan::{Limits, plan};
@@ -88,8 +88,13 @@ async fn effect(replica: &Replica, rules: &Rules, warnings: &mut Vec<String>) ->
         archived: peers::archived(replica).await,
         ..Limits::default()
     };
-    let by_size = meter::horizon_for(replica, rules.max_bytes).await;
-    let plan = plan(replica, rules, by_size, limits);
+    let by_size = meter::horizons_for(replica, rules.max_bytes).await;
+    let by_size = by_size.inspect_err(|error| {
+        warnings.push(format!(
+            "failed to find what the size bound prunes: {error}"
+        ));
+    });
+    let plan = plan(replica, rules, &by_size.unwrap_or_default(), limits);
     let blocker = plan.blocker.as_ref().map(status::blocked_by);
     warnings.extend(blocker.map(|why| format!("history stays over its size bound, {why}")));
     let freed = seams::blocking(|| freed::bytes(replica.store(), &plan));

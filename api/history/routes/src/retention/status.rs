@@ -1,6 +1,6 @@
 //! The size of history, the retention flags and the warnings about the size bound, as one server's status shows them.
 
-use audit::retention_syntax as syntax;
+use protocol::retention_syntax as syntax;
 use protocol::{Bytesize, HistorySize};
 use replica::Replica;
 use replica::retention::plan::Blocker;

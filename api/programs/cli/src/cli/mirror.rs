@@ -14,7 +14,6 @@ use anyhow::{Context, Result, bail, ensure};
 use apiserver::registry::Registry;
 use client::commands::mirror_note;
 use client::connection::Connection;
-use client::input::duration;
 use client::kubeconfig::ADMIN_FILE;
 use client::output::{self, eprint_line, shell_quote};
 use recovery::new_cluster::{Stage, stage};
@@ -83,14 +82,14 @@ pub struct Args {
     /// Record the values of Secrets, encrypted. Otherwise only their metadata is read
     #[arg(long)]
     secret_values: bool,
-    /// How much history to keep: a duration (90d), a number of revisions, or 'forever' [default: the policy of 'reckon retention']
-    #[arg(long, value_name = "DURATION|REVISIONS", value_parser = audit::retention_syntax::parse)]
+    /// How much history to keep: a duration (90d, 6mo), a number of revisions (1000revisions), or 'forever' [default: the policy of 'reckon retention']
+    #[arg(long, value_name = "DURATION|REVISIONS", value_parser = protocol::retention_syntax::parse)]
     history_retention: Option<eventstore::Retain>,
     /// Continuously back up the recording to this URL: file:///DIR or s3://BUCKET/PREFIX
     #[arg(long, value_name = "URL")]
     archive: Option<String>,
     /// Delete archived history that is older than this, such as 1y [default: keep everything]
-    #[arg(long, value_name = "DURATION", requires = "archive", value_parser = duration::seconds_with_unit)]
+    #[arg(long, value_name = "DURATION", requires = "archive", value_parser = encoding::duration::retention_s)]
     archive_retention: Option<u64>,
     #[command(flatten)]
     logging: crate::logging::LogArgs,

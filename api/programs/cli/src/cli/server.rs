@@ -4,6 +4,7 @@ mod first_tokens;
 mod identity;
 mod pod_access;
 mod renewal;
+pub(super) mod saved_retention;
 pub(super) mod security;
 mod settings;
 mod setup;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use eventstore::Time;
 use http::Method;
 use protocol::{HoldList, HoldRequest, NewHold, Received, ReleasedHold};
@@ -16,11 +16,16 @@ use crate::output::{self, table};
 use crate::rest::Client;
 
 const PATH: &str = "/reckon/v1/holds";
+/// The server resolves it to its horizon.
+const OLDEST: &str = "oldest";
+const MISSING_START: &str = "a hold needs --at: --at oldest keeps all history that is retained now, --at now only what follows, and \
+--at REVISION or --at TIME what follows that moment";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon hold audit-2026                     keep history from now
+  reckon hold incident-7 --at oldest         keep all history that is retained now, and what follows
+  reckon hold audit-2026 --at now            keep history from now on
   reckon hold incident-7 --at 120400         keep history from a revision
   reckon hold incident-7 --at 2026-11-21T08:00:00Z
   reckon hold list
@@ -28,10 +33,10 @@ Examples:
 
 'reckon retention' shows what is pruned without a hold.")]
 pub struct Args {
-    /// The name of the hold, or 'list' to list them. An existing hold moves only if --at is given
+    /// The name of the hold, or 'list' to list them. An existing hold moves to the new --at
     #[arg(required_unless_present = "list")]
     name: Option<String>,
-    /// The revision or time (10m, 2026-11-21T08:00:00Z) from which to keep history [default for a new hold: now]
+    /// From when to keep history: 'oldest', 'now', a revision or a time (10m, 2026-11-21T08:00:00Z)
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true, conflicts_with_all = ["list", "release"])]
     at: Option<String>,
     /// Release the hold, so that history kept only by it can be pruned
@@ -66,7 +71,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 format!("hold {} released\n", output::escape(&name))
             })?;
         }
-        Some(name) => hold(&client, &name, args.at.as_deref(), &args.consent, format).await?,
+        Some(name) => {
+            let at = args.at.context(MISSING_START)?;
+            hold(&client, &name, at, &args.consent, format).await?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -74,20 +82,19 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 async fn hold(
     client: &Client,
     name: &str,
-    at: Option<&str>,
+    mut at: String,
     consent: &Consent,
     format: Option<output::Format>,
 ) -> Result<()> {
-    let at = match at {
-        Some(at) => Some(input::time::for_writing(at, Some(client)).await?),
-        None => None,
-    };
-    if let Some(at) = &at {
-        confirm(client, consent, name, Some(at)).await?;
+    // A move to the oldest revision gives up nothing.
+    if at != OLDEST {
+        at = input::time::for_writing(&at, Some(client)).await?;
+        confirm(client, consent, name, Some(&at)).await?;
     }
+
     let asked = HoldRequest {
         name: name.to_owned(),
-        at,
+        at: Some(at),
     };
     let answer: Received<NewHold> = client.post(PATH, &asked).await?;
     output::print(format, &answer, || held(name, &answer))

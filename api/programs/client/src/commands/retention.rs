@@ -51,8 +51,8 @@ Examples:
   reckon retention set --resource leases=1d
   reckon retention set --max-size off
 
-A RETENTION is a duration (90d), a number of revisions, or 'forever'. Settings that are not given stay as they are. The policy prunes \
-nothing that a hold keeps or that the archive has not received. On a terminal, the command says what would be lost, and asks.")]
+A RETENTION is a duration (90d, 6mo), a number of revisions (1000revisions), or 'forever'. Settings that are not given stay as they are. \
+The policy prunes nothing that a hold keeps or that the archive has not received. On a terminal, the command says what would be lost, and asks.")]
 struct SetArgs {
     #[command(flatten)]
     settings: Settings,
@@ -69,15 +69,15 @@ struct SetArgs {
 #[group(required = true, multiple = true)]
 struct Settings {
     /// How long to keep all history
-    #[arg(long, value_name = "RETENTION")]
+    #[arg(long, value_name = "RETENTION", value_parser = retention)]
     all: Option<String>,
     /// How long to keep the versions of a resource, named as for kubectl; 'forever' leaves it to --all. May be repeated
     #[arg(long, value_name = "NAME=RETENTION", value_parser = resource)]
     resource: Vec<(String, String)>,
     /// How long to keep the renewals of Leases that change nothing but the time
-    #[arg(long, value_name = "RETENTION")]
+    #[arg(long, value_name = "RETENTION", value_parser = retention)]
     renewals: Option<String>,
-    /// The size of history on each server beyond which the oldest is pruned, or 'off'
+    /// The size of history on each server beyond which it is pruned, or 'off'
     #[arg(long, value_name = "SIZE", value_parser = size_or_off)]
     max_size: Option<u64>,
     /// The history that clients may add to one namespace in an hour before they get HTTP 429, or 'off'
@@ -88,9 +88,14 @@ struct Settings {
     defaults: bool,
 }
 
+/// Checked here too, because a server of 0.6 takes a bare number for revisions.
+fn retention(text: &str) -> Result<String, String> {
+    protocol::retention_syntax::parse(text).map(|_| text.to_owned())
+}
+
 fn resource(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
-        Some((name, keep)) if !name.is_empty() => Ok((name.to_owned(), keep.to_owned())),
+        Some((name, keep)) if !name.is_empty() => Ok((name.to_owned(), retention(keep)?)),
         _ => Err("expected a resource and its retention, such as events=30d".to_owned()),
     }
 }
@@ -115,10 +120,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Some(Command::Set(set)) => {
             let asked = request(set.settings, set.dry_run)?;
             let client = set.connection.client()?;
-            let counts = revision_counts(&asked);
-            counts.iter().for_each(|it| output::eprint_line(it));
             if set.consent.is_needed() && !set.dry_run {
-                confirm(&client, &asked, &set.consent, !counts.is_empty()).await?;
+                confirm(&client, &asked, &set.consent).await?;
             }
             (set.connection.output, client.post(PATH, &asked).await)
         }
@@ -131,29 +134,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A warning for each bare number, which is easily taken for days.
-fn revision_counts(asked: &RetentionRequest) -> Vec<String> {
-    let values = asked
-        .all
-        .iter()
-        .chain(asked.resources.values())
-        .chain(&asked.renewals);
-    let counts = values.filter_map(|value| value.parse::<u64>().ok());
-    let warning = |count| {
-        format!(
-            "warning: {count} means {count} revisions, which may be only seconds; for days, write {count}d"
-        )
-    };
-    counts.map(warning).collect()
-}
-
-/// Asks if the policy prunes something at once, or if it has a bare number.
-async fn confirm(
-    client: &Client,
-    asked: &RetentionRequest,
-    consent: &Consent,
-    has_count: bool,
-) -> Result<()> {
+/// Asks if the policy prunes something at once.
+async fn confirm(client: &Client, asked: &RetentionRequest, consent: &Consent) -> Result<()> {
     let trial = RetentionRequest {
         dry_run: true,
         ..asked.clone()
@@ -171,11 +153,6 @@ async fn confirm(
     for (resource, horizon) in [("", change.horizon)].into_iter().chain(resources) {
         losses.extend(loss(client, resource, horizon).await);
     }
-    if losses.is_empty() && has_count {
-        losses.push(
-            "Nothing is pruned now, but older history will be as soon as there is more.".to_owned(),
-        );
-    }
     match losses.is_empty() {
         true => Ok(()),
         false => consent.require(&losses.join(" ")).await,
@@ -190,7 +167,7 @@ async fn loss(client: &Client, resource: &str, horizon: u64) -> Option<String> {
     search.set_range("before", &horizon.to_string());
     let what = match resource {
         "" => "all history".to_owned(),
-        resource => format!("the history of {resource}"),
+        resource => format!("the old versions of {resource}"),
     };
     let from = match search.page::<Change>("oldest", 1, None).await {
         _ if horizon == 0 => return None,
@@ -234,10 +211,7 @@ fn request(settings: Settings, dry_run: bool) -> Result<RetentionRequest> {
 }
 
 fn text(report: &RetentionReport) -> String {
-    let row = |name: &str, keep: &str| {
-        let unit = keep.parse::<u64>().map_or("", |_| " revisions");
-        vec![name.to_owned(), format!("{keep}{unit}")]
-    };
+    let row = |name: &str, keep: &str| vec![name.to_owned(), keep.to_owned()];
     let size = |bytes: Option<u64>, unit: &str| {
         bytes.map_or("off".to_owned(), |it| format!("{}{unit}", Bytesize(it)))
     };
@@ -320,7 +294,7 @@ mod tests {
     fn the_policy_and_its_effect_in_words() {
         let table = "\
 SETTING            VALUE
-all                5000 revisions
+all                5000revisions
 resource events    30d
 renewals           1h
 max size           50.0 GiB
@@ -343,7 +317,7 @@ namespace budget   off
             ),
         ] {
             let report = json!({
-                "recorded": true, "all": "5000", "resources": {"events": "30d"}, "renewals": "1h", "maxBytes": 50_u64 << 30,
+                "recorded": true, "all": "5000revisions", "resources": {"events": "30d"}, "renewals": "1h", "maxBytes": 50_u64 << 30,
                 "history": history, "change": change,
             });
             assert_eq!(text(&message(report)), format!("{table}\n{note}\n"));

@@ -7,14 +7,6 @@ pub fn seconds(text: &str) -> Result<u64, String> {
     whole(text, SECOND, "seconds")
 }
 
-/// Whole seconds, for a flag that would delete data if `30` were meant as days.
-pub fn seconds_with_unit(text: &str) -> Result<u64, String> {
-    match text.parse::<u64>() {
-        Ok(_) => Err(format!("the duration '{text}' needs a unit, as in {text}d")),
-        Err(_) => seconds(text),
-    }
-}
-
 /// Whole milliseconds. A number without a unit is milliseconds.
 pub fn millis(text: &str) -> Result<u64, String> {
     whole(text, MILLISECOND, "milliseconds")

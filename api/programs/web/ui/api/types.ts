@@ -743,6 +743,10 @@ export interface Change {
    */
   baseline?: boolean;
   /**
+   * In a search: the versions before and after the change have been pruned, so it has no diff and no object.
+   */
+  pruned?: boolean;
+  /**
    * The fields that an update changed.
    */
   diff?: FieldChange[] | null;
@@ -1876,7 +1880,7 @@ export interface HoldRequest {
    */
   name: string;
   /**
-   * A revision or an RFC 3339 time. The default for a new hold is the newest revision.
+   * A revision, an RFC 3339 time, `oldest` for all retained history, or `now`. A request without it is refused.
    */
   at?: string | null;
 }
@@ -4014,7 +4018,7 @@ export interface RetentionReport {
 }
 
 /**
- * Changes to the policy. A retention is a duration (`90d`), a number of revisions, or `forever`. What is left out stays as it is.
+ * Changes to the policy. A retention is a duration (`90d`, `6mo`), a number of revisions (`1000revisions`), or `forever`. What is left out stays as it is.
  */
 export interface RetentionRequest {
   /**

@@ -123,7 +123,7 @@ impl Teams {
         }
         self.kubectl("delete crd zebras.example.com");
         self.kubectl("rollout status deployment web -n shop");
-        self.reckon("admin", "hold zebra");
+        self.reckon("admin", "hold zebra --at now");
         wait::until("the role admin is aggregated on every server", 20, || {
             let path = "/api/v1/namespaces/shop/secrets/db";
             let code = self.api("ann").get(path).code;
@@ -320,7 +320,7 @@ fn check_auditor(teams: &Teams) {
     ] {
         assert_eq!(api.get(&path).code, code, "{path}");
     }
-    teams.refused("auditor", "hold more", "holds");
+    teams.refused("auditor", "hold more --at oldest", "holds");
     teams.refused(
         "auditor",
         &format!("restore -n shop --at {past}"),

@@ -148,7 +148,11 @@ async fn a_hold_moves_only_where_it_is_told_to() {
     assert_eq!(release.await.0, 200);
     for name in ["audit", "audit-2"] {
         let (code, answer) = server
-            .json("POST", "/reckon/v1/holds", json!({"name": name}))
+            .json(
+                "POST",
+                "/reckon/v1/holds",
+                json!({"name": name, "at": "now"}),
+            )
             .await;
         assert_eq!(code, 201, "{answer}");
     }

@@ -5,4 +5,5 @@ mod disk_space;
 mod forward;
 mod propose;
 mod retention;
+mod size_bound;
 mod wakeups;

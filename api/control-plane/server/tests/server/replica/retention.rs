@@ -17,10 +17,10 @@ use tokio::time::sleep;
 
 const POLICY: &str = "/reckon/v1/retention";
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
-const MIB: u64 = 1 << 20;
+pub(super) const MIB: u64 = 1 << 20;
 
 /// Text that does not compress, and differs for each seed.
-fn noise(seed: u64, length: usize) -> String {
+pub(super) fn noise(seed: u64, length: usize) -> String {
     let next = |state: &u64| {
         Some(
             state
@@ -33,7 +33,7 @@ fn noise(seed: u64, length: usize) -> String {
 }
 
 /// Creates a ConfigMap, and replaces its data so many times.
-async fn rewrite(server: &Server, name: &str, times: u64, length: usize) {
+pub(super) async fn rewrite(server: &Server, name: &str, times: u64, length: usize) {
     assert_eq!(server.json("POST", MAPS, map(name, "")).await.0, 201);
     for _ in 0..times {
         let patch = json!({"data": {"k": noise(server.replica().view().revision, length)}});
@@ -42,14 +42,22 @@ async fn rewrite(server: &Server, name: &str, times: u64, length: usize) {
     }
 }
 
-async fn set(server: &Server, request: Value) -> Value {
+pub(super) async fn set(server: &Server, request: Value) -> Value {
     let (code, answer) = server.json("POST", POLICY, request).await;
     assert_eq!(code, 200, "{answer}");
     answer
 }
 
+/// Creates ConfigMaps, which leaves no old versions.
+pub(super) async fn create_many(server: &Server, count: u64, length: usize) {
+    for number in 0..count {
+        let large = map(&format!("large-{number}"), &noise(number, length));
+        assert_eq!(server.json("POST", MAPS, large).await.0, 201);
+    }
+}
+
 /// One pass of the leader's loop. Returns the global horizon.
-async fn pass(server: &Server) -> u64 {
+pub(super) async fn pass(server: &Server) -> u64 {
     let replica = server.replica();
     // The server's own loop may prune meanwhile.
     while meter::measure(replica).await.is_err() {}
@@ -57,7 +65,7 @@ async fn pass(server: &Server) -> u64 {
     replica.store().horizon()
 }
 
-async fn warnings(server: &Server) -> String {
+pub(super) async fn warnings(server: &Server) -> String {
     server.get("/reckon/v1/status").await.1["warnings"].to_string()
 }
 
@@ -71,7 +79,7 @@ async fn until(what: &str, mut there: impl AsyncFnMut() -> bool) {
     panic!("{what}: not in time");
 }
 
-fn number(value: &Value) -> u64 {
+pub(super) fn number(value: &Value) -> u64 {
     value.as_u64().unwrap()
 }
 
@@ -175,6 +183,9 @@ async fn bad_requests_change_nothing_and_concurrent_ones_are_merged() {
         (json!({}), "changes no setting"),
         (json!({"al": "1d"}), "unknown field `al`"),
         (json!({"all": "soon"}), "invalid retention 'soon'"),
+        (json!({"all": "90"}), "write 90d for days, or 90revisions"),
+        (json!({"renewals": "90"}), "needs a unit"),
+        (json!({"resources": {"cm": "90"}}), "needs a unit"),
         (
             json!({"resources": {"nopes": "1d"}}),
             "no resource is or was called",
@@ -193,7 +204,7 @@ async fn bad_requests_change_nothing_and_concurrent_ones_are_merged() {
         let message = answer["message"].as_str().unwrap_or_default();
         assert!(code == 400 && message.contains(cause), "{answer}");
     }
-    let by_other = server.post_as(Some(("anna", "team")), POLICY, json!({"all": "1"}));
+    let by_other = server.post_as(Some(("anna", "team")), POLICY, json!({"all": "1revisions"}));
     assert_eq!(by_other.await.0, 403);
     assert_eq!(server.replica().view().settings, before);
 
@@ -247,7 +258,11 @@ async fn a_dry_run_says_what_a_resource_frees_and_usage_finds_it() {
     });
     assert!((all - part).abs() < all / 10.0, "{all} {part}");
 
-    let planned = set(&server, json!({"resources": {"cm": "100"}, "dryRun": true})).await;
+    let planned = set(
+        &server,
+        json!({"resources": {"cm": "100revisions"}, "dryRun": true}),
+    )
+    .await;
     let change = &planned["change"];
     let freed = number(&change["freedBytes"]);
     assert!((700_000..1_200_000).contains(&freed), "{planned}");
@@ -256,7 +271,7 @@ async fn a_dry_run_says_what_a_resource_frees_and_usage_finds_it() {
     pass(&server).await;
     assert_eq!(server.replica().view().retention.complete_from(), 0);
 
-    let done = set(&server, json!({"resources": {"cm": "100"}})).await;
+    let done = set(&server, json!({"resources": {"cm": "100revisions"}})).await;
     let revision = number(&done["change"]["revision"]);
     let (_, events) = server
         .get(&format!("/reckon/v1/events?from={revision}"))
@@ -272,7 +287,11 @@ async fn renewals_expire_up_to_pins_and_holds() {
     let server = server().await;
     let horizon = || server.replica().view().retention.renewals_horizon();
     let (_, held) = server
-        .json("POST", "/reckon/v1/holds", json!({"name": "case"}))
+        .json(
+            "POST",
+            "/reckon/v1/holds",
+            json!({"name": "case", "at": "now"}),
+        )
         .await;
     rewrite(&server, "before", 110, 1).await;
     let pinned = server.replica().view().revision;
@@ -298,7 +317,7 @@ async fn the_leaders_flag_replaces_the_policy_and_every_server_says_so() {
     let servers = cluster_of(vec![flagged, Setup::default()]).await;
     lead(&servers, 0).await;
     rewrite(&servers[0], "often", 120, 1).await;
-    let answer = set(&servers[1], json!({"all": "10"})).await;
+    let answer = set(&servers[1], json!({"all": "10revisions"})).await;
     let warning = answer["warnings"][0].as_str().unwrap();
     assert!(warning.starts_with("server-1 runs with --history-retention=forever, which replaces"));
     assert_eq!(answer["change"]["freedBytes"], 0);
@@ -320,9 +339,13 @@ async fn the_bound_prunes_once_and_stops_at_a_hold() {
     let server = server().await;
     rewrite(&server, "early", 5, 100_000).await;
     let (_, held) = server
-        .json("POST", "/reckon/v1/holds", json!({"name": "case"}))
+        .json(
+            "POST",
+            "/reckon/v1/holds",
+            json!({"name": "case", "at": "now"}),
+        )
         .await;
-    rewrite(&server, "late", 80, 100_000).await;
+    create_many(&server, 80, 100_000).await;
     let answer = set(&server, json!({"maxBytes": 4 * MIB})).await;
     assert!(
         answer["warnings"].to_string().contains("hold case"),
@@ -361,7 +384,7 @@ async fn nothing_is_pruned_before_it_is_archived_whoever_leads() {
     };
     let servers = cluster_of(vec![archiving, Setup::default()]).await;
     rewrite(&servers[0], "often", 120, 20_000).await;
-    set(&servers[0], json!({"all": "10", "maxBytes": MIB})).await;
+    set(&servers[0], json!({"all": "10revisions", "maxBytes": MIB})).await;
     // The second server has no archive of its own.
     for leader in [1, 0] {
         lead(&servers, leader).await;

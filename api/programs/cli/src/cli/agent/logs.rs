@@ -18,7 +18,7 @@ pub struct Flags {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..))]
     container_log_max_files: u16,
     /// How long the logs of deleted pods and earlier restarts are kept; 0s keeps none
-    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = client::input::duration::seconds_with_unit)]
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = encoding::duration::retention_s)]
     kept_logs_max_age: u64,
     /// The total size of those logs
     #[arg(long, value_name = "QUANTITY", default_value = "1Gi", value_parser = size)]

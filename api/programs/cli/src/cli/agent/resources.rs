@@ -8,6 +8,7 @@ use agent::resources::config::{
     ResourcesConfig, parse_reserved,
 };
 use agent::resources::thresholds::{Amount, Signal, parse_by_signal, parse_thresholds};
+use encoding::duration::{RetentionError, retention_s};
 use types::resources::Resources;
 
 use client::input::duration::seconds;
@@ -61,10 +62,10 @@ pub struct Flags {
     #[arg(long, value_name = "PERCENT", default_value_t = 80, value_parser = clap::value_parser!(u8).range(0..=99))]
     image_gc_low_threshold: u8,
     /// How long a new image is kept even if it is unused
-    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = seconds)]
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = image_age)]
     minimum_image_ttl_duration: u64,
     /// Remove an image that has been unused for this long, whatever the disk usage; 0 for never
-    #[arg(long, value_name = "DURATION", default_value = "0", value_parser = seconds)]
+    #[arg(long, value_name = "DURATION", default_value = "0", value_parser = image_age)]
     image_maximum_gc_age: u64,
 }
 
@@ -125,6 +126,14 @@ fn periods(text: &str) -> Result<Periods, String> {
         .collect()
 }
 
+/// As in the kubelet, only 0 needs no unit.
+fn image_age(text: &str) -> Result<u64, RetentionError> {
+    if text == "0" {
+        return Ok(0);
+    }
+    retention_s(text)
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser;
@@ -174,6 +183,8 @@ mod tests {
                 "invalid duration",
             ),
             ("--image-gc-high-threshold 70", "must be below"),
+            ("--image-maximum-gc-age 300", "needs a unit, as in 300d"),
+            ("--minimum-image-ttl-duration 5", "needs a unit"),
         ] {
             let error = config(line).unwrap_err();
             assert!(error.contains(cause), "{line}: {error}");

@@ -18,7 +18,7 @@ use crate::cli::progress::Progress;
 #[group(skip)]
 pub struct CurrencyArgs {
     /// Fail if the backup's last event is older than this, such as 15m. With --live: if an event that it lacks is
-    #[arg(long, value_name = "DURATION", value_parser = client::input::duration::seconds_with_unit)]
+    #[arg(long, value_name = "DURATION", value_parser = encoding::duration::retention_s)]
     max_age: Option<u64>,
     /// Fail unless the backup has the history of the cluster in the kubeconfig, and that cluster's recovery key has been collected
     #[arg(long, conflicts_with = "cluster")]

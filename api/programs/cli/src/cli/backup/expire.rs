@@ -12,7 +12,6 @@ use super::{URLS, size};
 use crate::backup_keys::choose_unambiguous;
 use crate::cli::progress::Progress;
 use client::input::consent::Consent;
-use client::input::duration;
 use client::output::{self, Format};
 
 #[derive(clap::Args)]
@@ -31,7 +30,7 @@ pub struct Args {
     #[arg(long = "backup", alias = "from", value_name = "URL")]
     from: String,
     /// Keep at least this much history, such as 90d; 0s keeps the newest base and what follows it
-    #[arg(long, value_name = "DURATION", value_parser = duration::seconds_with_unit)]
+    #[arg(long, value_name = "DURATION", value_parser = encoding::duration::retention_s)]
     retention: u64,
     /// The id of the cluster, if the URL has backups of several [default: the newest descendant]
     #[arg(long, value_name = "ID")]

@@ -6,6 +6,7 @@ mod directory;
 pub mod query;
 mod serve;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,13 +14,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use apiserver::secrets::KeyFile;
 use archive::{Archive, Moment, Source};
+use protocol::RetentionReport;
 use recovery::new_cluster::fork::{self, Forked};
+use replica::retention::rules::EPHEMERAL;
 use uuid::Uuid;
 
 use super::backup::{ApiSource, URLS};
 use super::operator;
 use super::progress::Progress;
-use crate::backup_keys::{BackupKeyArgs, choose_cluster};
+use crate::backup_keys::{BackupKeyArgs, choose_cluster, cluster_at};
 use crate::secret_keys::{self, Unlocked};
 use crate::up::Interrupts;
 use client::commands::resource::escape;
@@ -155,6 +158,7 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<KeyFile>)>
             .keys
             .unlock(&archive, cluster, &pki, args.without_secrets);
         let (Unlocked { keys, key_file }, _) = unlocking.await?;
+        let cluster = cluster_at(&archive, cluster, moment).await?;
         let progress = Progress::start("Scanning the backup");
         let on_progress = |step| progress.of_archive(step);
         let forking = fork::of_backup(
@@ -172,6 +176,7 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<KeyFile>)>
     let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(client)).await?;
     let revision = revision_of(client, &at).await?;
     let status = client.current_status().await?;
+    require_all_resources(client, &status.horizons, revision).await?;
     let start = match status
         .horizons
         .into_values()
@@ -211,6 +216,30 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<KeyFile>)>
     }
     let forking = fork::of_cluster(&source, [start, revision], &secrets, data_dir, &user, &keys);
     Ok((forking.await?, key_file))
+}
+
+/// Fails if the size bound has pruned a resource's versions of that revision, because the fork would lack its objects. One that is
+/// configured to have a shorter retention is left out.
+async fn require_all_resources(
+    client: &client::rest::Client,
+    horizons: &BTreeMap<String, u64>,
+    revision: u64,
+) -> Result<()> {
+    let mut pruned = horizons.clone();
+    pruned
+        .retain(|resource, horizon| *horizon > revision && !EPHEMERAL.contains(&resource.as_str()));
+    if pruned.is_empty() {
+        return Ok(());
+    }
+
+    let policy: RetentionReport = client.read("/reckon/v1/retention").await?;
+    pruned.retain(|resource, _| !policy.resources.contains_key(resource));
+    if let Some((resource, horizon)) = pruned.first_key_value() {
+        bail!(
+            "the versions of {resource} before revision {horizon} have been pruned; fork a later moment, or a backup"
+        );
+    }
+    Ok(())
 }
 
 /// A list tells the revision that a moment stands for.

@@ -6,13 +6,13 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
 use apiserver::response::BACKUP_HINT;
-use archive::{Archive, ArchiveError, Chains, Moment, revision_at};
+use archive::{Archive, ArchiveError, Chains, Moment};
 use recovery::new_cluster::fork::{self, Forked};
 use uuid::Uuid;
 
 use super::directory::Directory;
 use super::{on_server_runtime, serve};
-use crate::backup_keys::{BackupKeyArgs, choose_cluster};
+use crate::backup_keys::{BackupKeyArgs, choose_cluster, cluster_at};
 use crate::cli::operator;
 use crate::cli::progress::Progress;
 use crate::secret_keys::{self, KeyArgs};
@@ -89,10 +89,12 @@ async fn load(
             "warning: the Secrets cannot be decrypted without --recovery-key-file, --secrets-key-file or --kms-endpoint",
         );
     }
+    let cluster = cluster_at(archive, cluster, Moment::Revision(last)).await?;
     let progress = Progress::start("Scanning the backup");
     // History can be read only after a base's own revision.
     let start = Moment::Revision(first.saturating_sub(1));
     let chains = Chains::from_latest_base(archive, cluster, start).await?;
+    let chains = chains.with_ancestors(archive, start).await?;
     let (data_dir, user, end) = (
         directory.create_server_data()?,
         operator(),
@@ -168,11 +170,12 @@ async fn searched(
 ) -> Result<(u64, u64)> {
     let since = moment(search.since.as_mut()).await?;
     let last = revision_at(archive, cluster, moment(search.until.as_mut()).await?).await?;
+    let oldest = archive::cluster_at(archive, cluster, since).await?;
     // A time that steps of the clock affect becomes a revision, because the server gets only a part of the history.
-    let since = match (since, since.resolve(archive, cluster).await) {
+    let since = match (since, since.resolve(archive, oldest).await) {
         (Moment::Time(time), Ok(Moment::Revision(at))) => {
             let before = Moment::Time(time.plus_ms(-1))
-                .resolve(archive, cluster)
+                .resolve(archive, oldest)
                 .await;
             let first = match before {
                 Ok(Moment::Revision(before)) if before <= at => before + 1,
@@ -200,6 +203,16 @@ async fn searched(
         bail!("--since is later than --until or the end of the backup, which is revision {last}");
     }
     Ok((first, last))
+}
+
+/// In the backup of the cluster, or of the ancestor that has the moment.
+async fn revision_at(
+    archive: &Archive,
+    cluster: Uuid,
+    moment: Moment,
+) -> Result<u64, ArchiveError> {
+    let cluster = archive::cluster_at(archive, cluster, moment).await?;
+    archive::revision_at(archive, cluster, moment).await
 }
 
 /// Also replaces a relative time in the flag, so that the command means the same moment later.

@@ -12,6 +12,7 @@ use client::kubeconfig::{self, ADMIN_FILE};
 
 use super::Args;
 use crate::cli::read_only::{self, NAME};
+use crate::cli::server::saved_retention;
 use crate::pki::{Pki, saved};
 
 impl Args {
@@ -67,7 +68,7 @@ Ok(())
 }
 
 fn flags(settings: &Settings, directory: &Path) -> Result<Vec<String>> {
-    let (mut flags, scratch) = (settings.flags.clone(), |name: &str| {
+    let (mut flags, scratch) = (saved_retention::restore(&settings.flags), |name: &str| {
         vec![directory.join(name).display().to_string()]
     });
     for (flag, content) in &settings.files {

@@ -12,6 +12,7 @@ use archive::recovery_key::{Bundle, ServerSettings};
 use serde::Serialize;
 use toml::Value;
 
+use crate::cli::server::saved_retention;
 use crate::{address, files};
 use client::output::{escape, shell_quote};
 
@@ -97,7 +98,7 @@ fn server(
         old.name == first.name,
     );
     let text = |path: &Path| path.display().to_string();
-    let mut flags = old.flags.clone();
+    let mut flags = saved_retention::restore(&old.flags);
     if is_first && has_ca {
         flags.insert("init".to_owned(), Vec::new());
     }
@@ -263,6 +264,20 @@ mod tests {
         assert_eq!(
             Vec::from_iter(servers.iter().map(|it| it.command.replace('\'', ""))),
             expected
+        );
+    }
+
+    #[test]
+    fn a_saved_number_of_revisions_gets_its_unit() {
+        let mut old = bundle("a", "127.0.0.1:1");
+        old.settings
+            .flags
+            .insert("history-retention".to_owned(), vec!["90".to_owned()]);
+        let servers = plan(&[old], Path::new("/new"), true).unwrap();
+        let command = servers[0].command.replace('\'', "");
+        assert!(
+            command.contains(" --history-retention=90revisions "),
+            "{command}"
         );
     }
 

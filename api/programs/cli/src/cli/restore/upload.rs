@@ -13,7 +13,7 @@ use restore::backup_objects::{self, Selection};
 use restore::upload::{MAX_BYTES, MAX_OBJECTS};
 use serde_json::value::to_raw_value;
 
-use crate::backup_keys::{BackupKeyArgs, choose_cluster};
+use crate::backup_keys::{BackupKeyArgs, choose_cluster, cluster_at};
 use crate::cli::backup::size;
 use crate::cli::progress::Progress;
 use client::commands::backup_flags::RestoreFlags;
@@ -42,7 +42,8 @@ pub async fn add_objects(
         _ => Selection::Namespace(namespace.to_owned()),
     };
     let (archive, moment) = (Archive::open(url)?, Moment::parse(at)?);
-    let cluster = choose_cluster(&archive, flags.cluster).await?;
+    let chosen = choose_cluster(&archive, flags.cluster).await?;
+    let cluster = cluster_at(&archive, chosen, moment).await?;
     let folder = tempfile::Builder::new()
         .prefix("reckon-restore-")
         .permissions(PermissionsExt::from_mode(0o700))
@@ -60,7 +61,7 @@ pub async fn add_objects(
     );
     let (cluster, revision, mut objects) = reading.await?;
     if has_foreign_secrets(client, &objects).await? {
-        let unlocking = keys.unlock(&archive, cluster, pki, flags.without_secrets);
+        let unlocking = keys.unlock(&archive, chosen, pki, flags.without_secrets);
         let secrets = unlocking.await?.0.keys.secrets(&View::default());
         // One that stays sealed is uploaded all the same, so that the server skips it and does not delete its own.
         for object in &mut objects {

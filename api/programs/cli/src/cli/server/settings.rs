@@ -62,6 +62,7 @@ pub fn of_flags(args: &Args) -> Result<ServerSettings> {
                 .extend(value),
         }
     }
+    super::saved_retention::save(&mut settings.flags);
     Ok(settings)
 }
 

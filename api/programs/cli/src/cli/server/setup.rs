@@ -75,7 +75,14 @@ pub async fn config(args: Args) -> Result<Config> {
 
     let admitting_flags = membership
         .as_ref()
-        .and_then(|membership| membership.flags.clone());
+        .and_then(|membership| membership.flags.as_ref())
+        .map(|flags| {
+            Vec::from_iter(
+                flags
+                    .iter()
+                    .map(|it| super::saved_retention::restore_argument(it)),
+            )
+        });
     let (members, joined) = match membership {
         Some(membership) if args.init && membership.id == identity::FIRST_ID => {
             (vec![(membership.name, membership.address)], None)

@@ -166,3 +166,36 @@ fn members() {
     check("host:1", None);
     check("a=host:70000", None);
 }
+
+#[test]
+fn a_retention_flag_needs_its_unit_and_is_saved_as_every_release_reads_it() {
+    let parse = |flag: &str, value: &str| {
+        let needed = [
+            "reckon",
+            "--init",
+            "--archive=file:///b",
+            "--audit-log-path=-",
+        ];
+        Line::try_parse_from(needed.into_iter().chain([flag, value]))
+    };
+    for (flag, refused, spelling, accepted, saved) in [
+        (
+            "--history-retention",
+            "90",
+            "90revisions",
+            "90revisions",
+            "90",
+        ),
+        ("--history-retention", "6M", "6mo", "6mo", "16070400s"),
+        ("--ephemeral-history-retention", "90", "90d", "1d", "86400s"),
+        ("--archive-retention", "90", "90d", "1mo", "2678400s"),
+        ("--audit-log-maxage", "90", "90d", "90d", "90"),
+        ("--audit-log-maxage", "6m", "6mo", "6mo", "186"),
+    ] {
+        let error = parse(flag, refused).err().unwrap().to_string();
+        assert!(error.contains(flag) && error.contains(spelling), "{error}");
+
+        let settings = settings::of_flags(&parse(flag, accepted).unwrap().args).unwrap();
+        assert_eq!(settings.flags[flag.trim_start_matches('-')], [saved]);
+    }
+}

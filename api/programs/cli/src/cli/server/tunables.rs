@@ -1,6 +1,6 @@
 //! The server flags that should be the same on every server. `reckon up` takes them too, and passes them on.
 
-use audit::retention_syntax as syntax;
+use protocol::retention_syntax as syntax;
 use replica::config::{DiskReserve, Retain};
 use server::Config;
 use server::config::Snapshots;
@@ -17,7 +17,7 @@ pub struct TunableArgs {
     /// How long pods without their own toleration stay on a NotReady node before they are evicted
     #[arg(long, value_name = "DURATION", default_value_t = 300, value_parser = toleration)]
     pub default_not_ready_toleration_seconds: i64,
-    /// How much history to keep for all objects: a duration (90d), a number of revisions, or 'forever'. It takes precedence over
+    /// How much history to keep for all objects: a duration (90d, 6mo), a number of revisions (1000revisions), or 'forever'. It takes precedence over
     /// 'reckon retention set --all' [default: the cluster's policy]
     #[arg(long, value_name = "DURATION|REVISIONS", value_parser = syntax::parse)]
     pub history_retention: Option<Retain>,
@@ -29,7 +29,7 @@ pub struct TunableArgs {
     #[arg(long, value_name = "URL")]
     pub archive: Option<String>,
     /// Delete archived history that is older than this, such as 1y, as 'reckon backup expire' does [default: keep everything]
-    #[arg(long, value_name = "DURATION", requires = "archive", value_parser = duration::seconds_with_unit)]
+    #[arg(long, value_name = "DURATION", requires = "archive", value_parser = encoding::duration::retention_s)]
     pub archive_retention: Option<u64>,
     /// How long a follower waits without hearing from the leader before it starts an election. Use at least three round trips between
     /// servers, and the same value on every server. The heartbeat interval is derived from it. A number without a unit is milliseconds

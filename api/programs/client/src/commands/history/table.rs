@@ -294,6 +294,9 @@ fn cells(item: &Change, is_wide: bool) -> [String; 7] {
 /// An update's changed fields already show what differs in a binding.
 fn change_text(item: &Change, is_wide: bool) -> String {
     let text = detail(item, is_wide);
+    if item.pruned {
+        return format!("{text} (contents pruned)");
+    }
     let has_diff = item.diff.as_ref().is_some_and(|diff| !diff.is_empty());
     match item.binding.as_ref().filter(|_| is_wide || !has_diff) {
         Some(binding) if binding.subjects.is_empty() => {

@@ -1,5 +1,6 @@
 //! Archives of a server whose horizon moves while they are made.
 
+mod ancestors;
 mod archiver;
 mod chains;
 mod expire;

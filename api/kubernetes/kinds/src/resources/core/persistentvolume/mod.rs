@@ -1,5 +1,6 @@
 //! PersistentVolume: a piece of storage, which a PersistentVolumeClaim binds.
 
+pub mod retention;
 pub(crate) mod source;
 #[cfg(test)]
 mod tests;
@@ -53,6 +54,7 @@ pub static KIND: KindRow = KindRow {
         prepare_update: |old, new, _| keep_status(old, new),
         prepare_status,
         validate: validation::validate,
+        validate_create: |volume| retention::validate(&Value::Null, volume),
         validate_update: validation::validate_update,
         warnings,
         cells,
@@ -233,6 +235,7 @@ impl RestoreHooks for VolumeRestore {
     /// A restore neither takes a volume from its claim nor undoes its expansion, and the state of a built-in volume's directory stays.
     fn keep_assigned(&self, current: &Value, restored: &mut Value) {
         local_volume::copy_state(current, restored);
+        retention::keep_readable_period(current, restored);
         let (current, restored) = (&current["spec"], &mut restored["spec"]);
         if !current["claimRef"].is_null() {
             take_from(current, restored, "claimRef");
@@ -245,6 +248,7 @@ impl RestoreHooks for VolumeRestore {
     /// The volume stays reserved for the claim's name. With the old claim's uid it would count as released, and be reclaimed.
     fn prepare_recreate(&self, volume: &mut Value) {
         local_volume::cancel_deletion(volume);
+        retention::retain_if_unreadable(volume);
         if let Some(Value::Object(claim)) = volume.pointer_mut("/spec/claimRef") {
             claim.shift_remove("uid");
             claim.shift_remove("resourceVersion");

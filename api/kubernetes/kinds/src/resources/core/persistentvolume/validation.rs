@@ -148,8 +148,12 @@ pub fn validate_amounts(amounts: &Value, path: &str, found: &mut Findings) {
 }
 
 pub(super) fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
-    let (mut allowed, new) = (old["spec"].clone(), &new["spec"]);
     let mut found = Findings::new();
+    for error in super::retention::validate(old, new) {
+        found.push(error);
+    }
+
+    let (mut allowed, new) = (old["spec"].clone(), &new["spec"]);
     // A volume may be given the secret for its expansion once.
     if let Some(csi) = allowed
         .get_mut("csi")

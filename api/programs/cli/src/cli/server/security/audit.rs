@@ -8,6 +8,7 @@ use security::config::audit::{AuditConfig, AuditLogConfig, AuditWebhookConfig};
 
 use client::input::duration;
 
+const DAY_S: u64 = 86_400;
 const LOG: &str = "audit_log_path";
 const WEBHOOK: &str = "audit_webhook_config_file";
 
@@ -28,8 +29,8 @@ pub struct AuditArgs {
     /// Rotate the audit log at this size [default: 100]
     #[arg(long, value_name = "MIB", requires = LOG, value_parser = value_parser!(u32).range(1..))]
     audit_log_maxsize: Option<u32>,
-    /// Rotate the audit log daily, and remove rotated files after this many days [default: 0, no limit]
-    #[arg(long, value_name = "DAYS", requires = LOG)]
+    /// Rotate the audit log daily, and remove rotated files that are older than this, such as 90d or 6mo [default: 0, no limit]
+    #[arg(long, value_name = "DURATION", requires = LOG, value_parser = days)]
     audit_log_maxage: Option<u32>,
     /// Keep this many rotated audit logs; 0 keeps all [default: 100]
     #[arg(long, value_name = "N", requires = LOG)]
@@ -51,13 +52,27 @@ pub struct AuditArgs {
     audit_webhook_initial_backoff: Option<u64>,
 }
 
+/// 0 is no limit, and needs no unit.
+fn days(text: &str) -> Result<u32, String> {
+    if text == "0" {
+        return Ok(0);
+    }
+    let age_s = encoding::duration::retention_s(text).map_err(|error| error.to_string())?;
+    u32::try_from(age_s / DAY_S)
+        .ok()
+        .filter(|_| age_s % DAY_S == 0)
+        .ok_or_else(|| {
+            format!("the duration '{text}' must be a whole number of days, such as 90d or 6mo")
+        })
+}
+
 impl AuditArgs {
     pub fn config(&self) -> AuditConfig {
         let max_age = self.audit_log_maxage.filter(|days| *days > 0);
         let log = self.audit_log_path.clone().map(|path| AuditLogConfig {
             path,
             max_bytes: u64::from(self.audit_log_maxsize.unwrap_or(100)) << 20,
-            max_age: max_age.map(|days| Duration::from_secs(u64::from(days) * 86_400)),
+            max_age: max_age.map(|days| Duration::from_secs(u64::from(days) * DAY_S)),
             max_backups: Some(self.audit_log_maxbackup.unwrap_or(100) as usize).filter(|n| *n > 0),
         });
         let ms = |given: Option<u64>, default| Duration::from_millis(given.unwrap_or(default));
@@ -86,7 +101,10 @@ impl AuditArgs {
             ("--audit-policy-file", path(&self.audit_policy_file)),
             ("--audit-log-path", path(&self.audit_log_path)),
             ("--audit-log-maxsize", number(self.audit_log_maxsize)),
-            ("--audit-log-maxage", number(self.audit_log_maxage)),
+            (
+                "--audit-log-maxage",
+                self.audit_log_maxage.map(|days| format!("{days}d")),
+            ),
             ("--audit-log-maxbackup", number(self.audit_log_maxbackup)),
             (
                 "--audit-webhook-config-file",

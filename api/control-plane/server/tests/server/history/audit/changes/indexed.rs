@@ -47,7 +47,7 @@ async fn no_first_page_is_empty_while_a_match_exists() {
         "carol",
         "POST",
         "/reckon/v1/holds",
-        json!({"name": "case"}),
+        json!({"name": "case", "at": "now"}),
     )
     .await;
     report(&server).await;

@@ -103,7 +103,7 @@ async fn scopes_and_filters() {
         ("carol", "POST", DEPLOYMENTS, deployment()),
         ("dave", "PATCH", &web, json!({"spec": {"replicas": 2}})),
         ("erin", "PATCH", &web, image),
-        ("alice", "POST", "/reckon/v1/holds", json!({"name": "case"})),
+        ("alice", "POST", "/reckon/v1/holds", json!({"name": "case", "at": "now"})),
     ];
     for (user, method, path, body) in writes {
         write(&server, user, method, path, body).await;
