@@ -140,6 +140,7 @@ fn check_secrets(cluster: &Cluster) {
     };
     for command in [
         "history secret/db -n shop",
+        "history secret/db -n shop -o json",
         "history -A -o json",
         "export",
         "export --format audit",
@@ -147,7 +148,6 @@ fn check_secrets(cluster: &Cluster) {
         assert!(!shows(command), "{command}");
         assert!(shows(&format!("{command} --show-secrets")), "{command}");
     }
-    assert!(shows("history secret/db -n shop -o json"), "as released");
 }
 
 fn check_export(cluster: &Cluster) {

@@ -67,6 +67,8 @@ scenarios! {
 
     yaml_aliases_count_towards_the_size_limit: "apply-aliases.sh" with limited_memory;
     an_auditor_gets_no_secret_from_an_annotation: "secret-annotation.sh" with limited_memory;
+    a_viewer_gets_no_deleted_password: "past-passwords.sh" with simulated_nodes;
+    no_format_prints_a_secret_unasked: "secrets-in-json.sh" with simulated_nodes;
     a_reused_namespace_hides_its_predecessors_history: "reused-namespace.sh" with limited_memory;
     no_route_or_flag_reaches_a_namespaces_predecessor: "marked-predecessor.sh" with simulated_nodes;
     full_a_large_template_gets_its_pods: "large-template.sh" with limited_memory;

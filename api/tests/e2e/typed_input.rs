@@ -61,12 +61,11 @@ fn reckon(cluster: &Cluster, line: &str, succeeds: bool) -> String {
 fn check_secrets(cluster: &Cluster, from: &str) {
     let secret = cluster.kubectl_json(&["get", "secret", "s"]);
     let changed = secret["metadata"]["resourceVersion"].as_str().unwrap();
-    // Each command, and whether its JSON output has the values.
-    for (line, in_json) in [
-        (format!("diff secret s --since {from}"), true),
-        (format!("why secret s --revision {changed}"), true),
-        (format!("diff --since {from}"), false),
-        ("blame secret s".to_owned(), false),
+    for line in [
+        format!("diff secret s --since {from}"),
+        format!("why secret s --revision {changed}"),
+        format!("diff --since {from}"),
+        "blame secret s".to_owned(),
     ] {
         let shows = |flags: &str| {
             let text = reckon(cluster, &format!("{line}{flags}"), true);
@@ -76,7 +75,7 @@ fn check_secrets(cluster: &Cluster, from: &str) {
         };
         assert_eq!(
             ["", " --show-secrets", " -o json"].map(shows),
-            [false, true, in_json],
+            [false, true, false],
             "{line}"
         );
     }

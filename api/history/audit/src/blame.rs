@@ -107,6 +107,7 @@ fn search(
             revision: None,
         })
         .collect();
+    let has_masks = viewer.masks(&object.key) || viewer.removed_values(&object.key).is_some();
     let mut events = BTreeMap::new();
     let (mut older_than, mut bytes) = (object.revision() + 1, 0);
     for _ in 0..VERSIONS_MAX / BATCH {
@@ -120,10 +121,8 @@ fn search(
                 Some(before) if before.uid() == object.uid() => {
                     bytes += before.bytes.len();
                     // A masked value differs from the field's mask only if this change touched it.
-                    let before = match viewer.masks(&object.key) {
-                        true => viewer.open_change(Some(before), version.after.as_deref()).0,
-                        false => viewer.open(before),
-                    };
+                    let after = version.after.as_deref().filter(|_| has_masks);
+                    let (before, _) = viewer.open_change(Some(before), after);
                     BTreeMap::from_iter(leaves(kind.schema(), before)?)
                 }
                 _ => BTreeMap::new(),

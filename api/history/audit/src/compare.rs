@@ -304,9 +304,10 @@ impl Page<'_> {
             .flatten()
             .map(|object| object.bytes.len())
             .sum::<usize>();
-        let [mut before, mut after] = sides
-            .each_ref()
-            .map(|side| side.as_deref().map(|object| self.shown(object)));
+        let opened = self
+            .viewer
+            .open_two(key, sides.each_ref().map(Option::as_deref));
+        let [mut before, mut after] = opened.map(|side| side.map(|object| self.shown(object)));
         // Masked values may differ.
         if before == after && !self.viewer.masks(key) {
             return;
@@ -323,8 +324,7 @@ impl Page<'_> {
     }
 
     /// An object without the fields that are not compared.
-    fn shown(&self, object: &Object) -> Value {
-        let mut value = self.viewer.open(object);
+    fn shown(&self, mut value: Value) -> Value {
         if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
             metadata.shift_remove("resourceVersion");
             if !self.call.query.flag("managedFields") {

@@ -160,10 +160,22 @@ impl Check<'_> {
                 params.extend(Moment::at(self.call.replica().store(), at)?.list(resource, None)?);
             }
         }
-        for param in params.iter().chain(self.given.values()) {
+        params.iter().for_each(|param| self.insert_past(param));
+        for param in self.given.values() {
             self.state.insert_base_object(Object::clone(param));
         }
         Ok(())
+    }
+
+    /// Makes a parameter or a namespace known to the policies, whose messages can quote it.
+    fn insert_past(&mut self, object: &Object) {
+        let mask = self.viewer.removed_values(&object.key);
+        let masked = mask.map_or(Ok(None), |it| it.masked_copy(object));
+        self.plan.hidden |= !matches!(masked, Ok(None));
+        if let Ok(masked) = masked {
+            self.state
+                .insert_base_object(masked.unwrap_or_else(|| object.clone()));
+        }
     }
 
     fn scan(&mut self, mut done: u64, to: u64) -> Result<(), ReadError> {
@@ -217,7 +229,7 @@ impl Check<'_> {
             && !self.given.contains_key(&record.key)
         {
             match self.call.replica().store().change_objects(record)?.after {
-                Some(param) => drop(self.state.insert_base_object(Object::clone(&param))),
+                Some(param) => self.insert_past(&param),
                 None => self.state.remove_base_object(&record.key),
             }
         }
@@ -226,8 +238,8 @@ impl Check<'_> {
 
     fn check(&mut self, event: &Envelope, record: &ChangeRecord) -> Result<(), ReadError> {
         let (key, store) = (&record.key, self.call.replica().store());
-        let request = self
-            .catalog
+        let catalog = self.catalog.clone();
+        let request = catalog
             .by_resource(&key.resource)
             .zip(request_of(event, record));
         let Some((kind, (mut subresource, operation))) = request else {
@@ -266,11 +278,16 @@ impl Check<'_> {
         if !self.policies.names(kind, subresource, operation) {
             return Ok(());
         }
+        // A policy may judge a mask differently from the value.
+        if let Some(mask) = self.viewer.removed_values(key) {
+            let mut versions = change.before.iter().chain(&change.after);
+            self.plan.hidden |= versions.any(|it| mask.are_in(it));
+        }
         if !key.namespace.is_empty()
             && let Some(namespace) =
                 store.object_at(&Key::namespace_object(key.namespace.clone()), event.last)?
         {
-            self.state.insert_base_object(Object::clone(&namespace));
+            self.insert_past(&namespace);
         }
         let mut env = self
             .call

@@ -7,12 +7,14 @@ use apiserver::ApiState;
 use apiserver::access_log::Sender;
 use apiserver::filters::authorization::{authorize_confirmed, decide_confirmed, decide_now};
 use apiserver::filters::own_routes::{ALL_HISTORY, HISTORY, SECRET_HISTORY, administrator, own};
+use apiserver::filters::removed_values;
 use apiserver::registry::mirror;
 use apiserver::registry::predecessors::{self, Predecessors};
 use apiserver::request::RequestContext;
 use apiserver::response::unavailable;
 use apiserver::secrets::{SECRETS, Secrets};
 use eventstore::{Actor, ChangeRecord, Envelope, Key, Text};
+use kinds::mask::RemovedValues;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -234,6 +236,21 @@ impl Viewer {
 
     pub fn sees_secret_values(&self, namespace: &str) -> bool {
         self.is_administrator() || self.may(&own("get", SECRET_HISTORY, namespace))
+    }
+
+    /// Whether it may see the values that the objects of a namespace no longer have.
+    pub fn sees_removed_values(&self, namespace: &str) -> bool {
+        self.sees_everything()
+            || removed_values::rights(namespace)
+                .iter()
+                .any(|it| self.may(it))
+    }
+
+    /// The mask for an object's past versions. None if the caller needs none.
+    pub fn removed_values(&self, key: &Key) -> Option<RemovedValues> {
+        let caller = self.restricted()?;
+        let mask = RemovedValues::of(key, caller.api.registry().replica().view().get(key))?;
+        (!self.sees_removed_values(namespace_of(key))).then_some(mask)
     }
 
     /// Whether the caller is the user who acted.

@@ -1,4 +1,5 @@
-//! The one way in which history shows a stored object to a caller. A Secret's values are masked unless the caller has the right to them.
+//! The one way in which history shows a stored object to a caller. A Secret's values, and those that another object no longer has, are
+//! masked unless the caller has the right to them.
 //!
 //! Whether the caller sees the object at all is decided before, by [`Viewer::sees`].
 
@@ -24,6 +25,21 @@ impl Viewer {
         value
     }
 
+    /// Any two versions of an object. Removed values still tell whether they differ, and those of a Secret do not.
+    pub fn open_two(&self, key: &Key, versions: [Option<&Object>; 2]) -> [Option<Value>; 2] {
+        let [mut first, mut second] =
+            versions.map(|it| it.map_or(Value::Null, |object| self.read(object)));
+        self.mask_two(key, &mut first, &mut second);
+        [first, second].map(|it| (!it.is_null()).then_some(it))
+    }
+
+    /// Like `open_two`, for a stored version and one that a controller proposes in its place.
+    pub fn open_write(&self, stored: &Object, mut proposed: Value) -> (Value, Value) {
+        let mut before = self.read(stored);
+        self.mask_two(&stored.key, &mut before, &mut proposed);
+        (before, proposed)
+    }
+
     /// The versions before and after one change; an absent one is null. Masked values still tell which of them the change touched.
     ///
     /// It is not for any two versions, because whoever can write a Secret could then test guesses of an earlier value.
@@ -32,21 +48,41 @@ impl Viewer {
         if let Some(object) = before.or(after).filter(|object| self.masks(&object.key)) {
             mask::pair(&object.key.resource, old.as_mut(), new.as_mut());
         }
-        (old.unwrap_or_default(), new.unwrap_or_default())
+
+        let (mut old, mut new) = (old.unwrap_or_default(), new.unwrap_or_default());
+        if let Some(object) = before.or(after) {
+            self.mask_removed(&object.key, &mut old, &mut new);
+        }
+        (old, new)
     }
 
-    /// Like `open_change`, and masked whatever the caller's rights.
+    /// Like `open_change`, with a Secret masked whatever the caller's rights.
     pub fn masked_change(&self, change: &eventstore::Folded) -> (Value, Value) {
         let [mut old, mut new] = [&change.before, &change.after]
             .map(|side| side.as_ref().map(|object| self.secrets().show(object)));
         mask::pair(&change.key.resource, old.as_mut(), new.as_mut());
-        (old.unwrap_or_default(), new.unwrap_or_default())
+
+        let (mut old, mut new) = (old.unwrap_or_default(), new.unwrap_or_default());
+        self.mask_removed(&change.key, &mut old, &mut new);
+        (old, new)
     }
 
     /// For a version that is not stored, such as one that a controller proposes.
     pub fn mask(&self, key: &Key, object: &mut Value) {
+        self.mask_two(key, object, &mut Value::Null);
+    }
+
+    fn mask_two(&self, key: &Key, first: &mut Value, second: &mut Value) {
         if self.masks(key) {
-            mask::pair(&key.resource, Some(object), None);
+            mask::pair(&key.resource, Some(first), None);
+            mask::pair(&key.resource, Some(second), None);
+        }
+        self.mask_removed(key, first, second);
+    }
+
+    fn mask_removed(&self, key: &Key, before: &mut Value, after: &mut Value) {
+        if let Some(mask) = self.removed_values(key) {
+            mask.mask_pair(before, after);
         }
     }
 
@@ -67,7 +103,7 @@ impl Viewer {
         }
     }
 
-    /// Whether this object has values that the caller may not see.
+    /// Whether this is a Secret whose values the caller may not see.
     pub fn masks(&self, key: &Key) -> bool {
         if self.is_administrator() {
             return false;

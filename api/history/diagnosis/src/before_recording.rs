@@ -1,6 +1,6 @@
 //! What the objects still tell about the time before a mirror or an import began: the times of conditions, and old ReplicaSets.
 
-use eventstore::Time;
+use eventstore::{Folded, Time};
 use past::diff;
 use protocol::{Certainty, ChangeType, Culprit, Link, SourceTime};
 use serde_json::{Value, json};
@@ -58,7 +58,7 @@ pub fn last_rollout(scene: Scene, hop: &Hop) -> Option<(Culprit, String)> {
         return None;
     }
     let kind = scene.reader.records.catalog().by_resource(DEPLOYMENTS);
-    let mut lines = diff::of_kind(kind, &template(old), &template(new));
+    let mut lines = diff::of_kind(kind, &template(scene, old), &template(scene, new));
     lines.truncate(diff::LINES_MAX);
     let mut event = scene.reader.records.describe(listing);
     event.source_time = Some(at(new.stored.stamps.created));
@@ -86,8 +86,15 @@ pub fn last_rollout(scene: Scene, hop: &Hop) -> Option<(Culprit, String)> {
     Some((culprit, dry_run))
 }
 
-fn template(set: &Decoded) -> Value {
-    let mut template = set.template().clone();
+/// As the caller may see it, because the ReplicaSet may have been deleted since the scene.
+fn template(scene: Scene, set: &Decoded) -> Value {
+    let (_, mut shown) = scene.reader.records.masked(&Folded {
+        key: set.key().clone(),
+        revision: set.stored.revision(),
+        before: None,
+        after: Some(set.stored.clone()),
+    });
+    let mut template = shown["spec"]["template"].take();
     template["metadata"]["labels"]["pod-template-hash"] = "".into();
     json!({"spec": {"template": template}})
 }

@@ -254,7 +254,7 @@ impl Lead {
         own_name
             .into_iter()
             .chain(words)
-            .filter(|it| it.len() >= MIN_WORD_BYTES)
+            .filter(|it| it.len() >= MIN_WORD_BYTES && !kinds::mask::is_mask(it))
             .find(|it| has_word(reason, it) || has_word(log, it))
     }
 

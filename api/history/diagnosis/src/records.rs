@@ -32,7 +32,7 @@ pub trait Records {
     /// An empty name stands for the whole collection.
     fn sees(&self, key: &Key) -> bool;
     fn is_administrator(&self) -> bool;
-    /// The versions before and after, without a Secret's values. An absent one is null.
+    /// The versions before and after, without a Secret's values, or removed ones that the caller may not see. An absent one is null.
     fn masked(&self, change: &Folded) -> (Value, Value);
     /// None if it cannot be decrypted.
     fn secret_keys(&self, secret: &Arc<Object>) -> Option<Vec<String>>;

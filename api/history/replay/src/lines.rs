@@ -174,15 +174,16 @@ impl Renderer<'_> {
             object: None,
             diff: None,
         };
-        let mut after = operation.object().filter(|_| is_detailed).cloned();
-        if let Some(after) = &mut after {
-            self.viewer.mask(written, after);
-        }
-        match (&after, self.world.get(written)) {
+        let after = operation.object().filter(|_| is_detailed).cloned();
+        match (after, self.world.get(written)) {
             (None, _) => {}
-            (Some(after), None) => line.object = Some(self.object(written, after)),
+            (Some(mut after), None) => {
+                self.viewer.mask(written, &mut after);
+                line.object = Some(self.object(written, &after));
+            }
             (Some(after), Some(before)) => {
-                let mut diff = full_diff(&self.viewer.open(&before.object), after);
+                let (before, after) = self.viewer.open_write(&before.object, after);
+                let mut diff = full_diff(&before, &after);
                 if let Some(kind) = self.masked_kind(written) {
                     mask::diff(kind, &mut diff);
                 }

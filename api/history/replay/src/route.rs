@@ -30,6 +30,7 @@ async fn confirm_rights(call: &RequestContext, viewer: &Viewer) {
             let namespace = if kind.namespaced { namespace } else { "" };
             viewer.sees_collection(&kind.resource().into(), &namespace.into());
         }
+        viewer.sees_removed_values(namespace);
         if !viewer.confirm().await {
             return;
         }

@@ -12,6 +12,7 @@ use apiserver::request::limits::REQUEST_TIMEOUT;
 use audit::viewer::{Viewer, access_to};
 use eventstore::Object;
 use eventstore::{Key, View};
+use kinds::mask::RemovedValues;
 use restore_rules::Caller;
 use restore_rules::writes::Plan;
 use seams::blocking;
@@ -110,10 +111,15 @@ impl Rights {
                 let (mode, answers) = (Webhooks::Call { deadline }, Answers::until(deadline));
                 let admitted = registry.admit(&mut transaction, write.clone(), mode, &answers);
                 // Allocation comes after all of admission, and the plan has settled it.
-                if let Err(refusal) = admitted.await
+                if let Err(mut refusal) = admitted.await
                     && refusal.stage != Stage::Allocation
                     && !is_name_taken(write, &refusal)
                 {
+                    if let Some(mask) = self.viewer.removed_values(&write.key)
+                        && let Some(object) = write.operation.object()
+                    {
+                        mask.mask_messages(object.clone(), [&mut refusal.status.message]);
+                    }
                     errors.push((write.key.clone(), *refusal.status));
                     writes.push(write);
                 }
@@ -148,6 +154,10 @@ impl Caller for Rights {
 
     fn masks(&self, key: &Key) -> bool {
         self.viewer.masks(key)
+    }
+
+    fn removed_values(&self, key: &Key) -> Option<RemovedValues> {
+        self.viewer.removed_values(key)
     }
 
     fn may_restore_in(&self, namespace: &str) -> bool {

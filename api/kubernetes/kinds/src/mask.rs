@@ -1,16 +1,27 @@
 //! Replaces sensitive values, such as a Secret's data, in objects and field diffs. Keys stay, so a reader still sees what changed.
 //!
-//! A kind names its sensitive fields in `Strategy::sensitive_fields`.
+//! A kind names its sensitive fields in `Strategy::sensitive_fields`. `removed` masks the past values of the other kinds.
+
+mod removed;
+
+pub use removed::RemovedValues;
 
 use crate::catalog::Catalog;
 use crate::kind::Kind;
-use protocol::{FieldChange, Key};
+use protocol::FieldChange;
 use serde_json::Value;
 use types::json::below;
 
 const MASK: &str = "***";
+const MASK_BEFORE: &str = "*** (before)";
+const MASK_AFTER: &str = "*** (after)";
 /// kubectl, kapp and other tools keep a copy of the whole object in an annotation.
 const ANNOTATIONS: [&str; 2] = ["metadata", "annotations"];
+
+/// Whether a text is one of the masks.
+pub fn is_mask(text: &str) -> bool {
+    [MASK, MASK_BEFORE, MASK_AFTER].contains(&text)
+}
 
 /// Masks a whole object.
 pub fn object(kind: &Kind, object: &mut Value) {
@@ -22,15 +33,6 @@ pub fn diff(kind: &Kind, lines: &mut [FieldChange]) {
     for line in lines {
         at_path(kind, &line.path, &mut line.from);
         at_path(kind, &line.path, &mut line.to);
-    }
-}
-
-/// For clients: masks the diff of a change, as the history, why and restore routes return it.
-pub fn change(key: Option<&Key>, lines: Option<&mut Vec<FieldChange>>) {
-    if let (Some(key), Some(lines)) = (key, lines)
-        && let Some(kind) = Catalog::builtin().by_resource(&key.resource)
-    {
-        diff(kind, lines);
     }
 }
 
@@ -105,8 +107,8 @@ fn blank_pair(before: Option<&mut Value>, after: Option<&mut Value>) {
             }
         }
         (Some(before), Some(after)) if before != after => {
-            *before = format!("{MASK} (before)").into();
-            *after = format!("{MASK} (after)").into();
+            *before = MASK_BEFORE.into();
+            *after = MASK_AFTER.into();
         }
         (before, after) => before.into_iter().chain(after).for_each(blank),
     }
@@ -148,12 +150,11 @@ mod tests {
                         to: value.clone(),
                     }]
                 };
-                let key = Key {
-                    resource: resource.to_owned(),
-                    ..Key::default()
-                };
                 let mut masked = list(&value);
-                change(Some(&key), Some(&mut masked));
+                diff(
+                    Catalog::builtin().by_resource(resource).unwrap(),
+                    &mut masked,
+                );
                 assert_eq!(masked, list(expected), "{resource} {path}");
             }
         }

@@ -40,6 +40,22 @@ test("a user of one namespace sees only that namespace", async ({ page, cluster 
   await expect(main).toContainText('cannot create resource "restores"');
 });
 
+test("a viewer sees the past with removed values masked", async ({ page, cluster }) => {
+  cluster.apply([namespace("cleaned"), configMap("cleaned", "app", { password: "hunter2" }), deployment("cleaned", "web", 1)]);
+  cluster.kubectl("-n cleaned set env deployment/web PASSWORD=hunter2");
+  cluster.kubectl("-n cleaned create rolebinding vera --clusterrole view --user vera");
+  const before = cluster.revision();
+  cluster.kubectl("-n cleaned delete configmap/app deployment/web");
+  const main = page.getByRole("main");
+  const { url } = await cluster.console("vera");
+
+  await page.goto(url(`object?resource=configmaps&namespace=cleaned&name=app&tab=yaml&ns=cleaned&at=${before}`));
+  await expect(main).toContainText("***");
+  await expect(main).not.toContainText("hunter2");
+  await openView(page, "Workloads");
+  await expect(main.getByRole("row", { name: "web" })).toBeVisible();
+});
+
 test("a server's console takes a token, and sets no cookie", async ({ page, cluster }) => {
   cluster.apply([namespace("robots"), deployment("robots", "arm", 1)]);
   cluster.kubectl("-n robots create serviceaccount viewer");

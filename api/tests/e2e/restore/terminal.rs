@@ -59,7 +59,11 @@ fn restore_asks_before_deleting_and_prints_safe_text() {
         r#"{"stringData":{"k":"second"},"metadata":{"annotations":{"a":"\u001b[2K\nforged"}}}"#;
     cluster.kubectl(&["patch", "secret", "s", "-p", patch]);
     let first = "Zmlyc3Q=";
-    for (flag, shows_value) in [("--yes", false), ("--show-secrets", true), ("-ojson", true)] {
+    for (flag, shows_value) in [
+        ("--yes", false),
+        ("--show-secrets", true),
+        ("-ojson", false),
+    ] {
         let said =
             said_by(&cluster.reckon(&["restore", "secret/s", "--at", &at, "--dry-run", flag]));
         assert_eq!(said.contains(first), shows_value, "{flag}: {said}");

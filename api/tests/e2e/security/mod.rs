@@ -2,6 +2,7 @@
 
 mod certificates;
 mod history;
+mod masks;
 mod secrets;
 mod token_cost;
 mod tokens;

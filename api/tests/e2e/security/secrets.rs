@@ -221,7 +221,12 @@ fn start_pod(cluster: &Cluster) {
 }
 
 fn shred(cluster: &Cluster, first: &str, url: &str) {
-    let history = || said_by(&reckon(cluster, "history secret/login -o json"));
+    let history = || {
+        said_by(&reckon(
+            cluster,
+            "history secret/login -o json --show-secrets",
+        ))
+    };
     assert_eq!(past_login(cluster, 2, first), 200);
     assert!(history().contains(&STANDARD.encode(APPLIED)));
     fails(

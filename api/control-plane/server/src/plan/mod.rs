@@ -102,6 +102,7 @@ impl PlanRoutes {
             .map_err(|error| unavailable(&error))?;
         let viewer = Viewer::of(call).await?;
         let (revision, view, world) = self.start(call, &request).await?;
+        let past = request.at.is_some().then(|| view.clone());
         let mut sandbox = Sandbox::new(call.registry(), view, world);
         if let Some(since) = &request.since {
             let keys = change::apply(call, &mut sandbox, &request.files).await?;
@@ -134,8 +135,11 @@ impl PlanRoutes {
         }
         let assumed = BTreeSet::from_iter(request.assume.iter().map(|it| key_of(call, it)));
         loop {
-            let plan =
+            let mut plan =
                 blocking(|| health::of(call, &viewer, revision, &before, &sandbox, &assumed))?;
+            if let Some(past) = &past {
+                blocking(|| mask_messages(&viewer, past, &sandbox.record.named, &mut plan));
+            }
             if !viewer.confirm().await {
                 return Ok(plan);
             }
@@ -188,6 +192,23 @@ fn check_past<'a>(
             &format!("you may not plan a change of {key} in the past"),
         )),
         None => Ok(()),
+    }
+}
+
+/// A refusal can quote the past version of an object that the request names, or of the item's own.
+fn mask_messages(viewer: &Viewer, past: &View, named: &BTreeSet<Key>, plan: &mut Plan) {
+    let mut keys = named.clone();
+    let own = plan
+        .items
+        .iter()
+        .flat_map(|it| it.key.iter().chain(&it.owner));
+    keys.extend(own.map(Key::from));
+
+    for object in keys.iter().filter_map(|key| past.get(key)) {
+        if let Some(mask) = viewer.removed_values(&object.key) {
+            let messages = plan.items.iter_mut().map(|it| &mut it.message);
+            mask.mask_messages(object.to_value(), messages);
+        }
     }
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod measure;
 pub mod mirror;
 pub mod own_routes;
 pub(crate) mod past;
+pub mod removed_values;
 pub(crate) mod requester;
 pub mod revoked;
 

@@ -169,7 +169,7 @@ async fn unreadable(call: &RequestContext, target: &Target, from: u64) -> Predec
 }
 
 /// A Namespace counts as being in itself.
-fn namespace_of(target: &Target) -> &str {
+pub(super) fn namespace_of(target: &Target) -> &str {
     match target.kind.group.is_empty() && target.kind.plural == "namespaces" {
         true => &target.name,
         false => &target.namespace,
@@ -186,7 +186,7 @@ fn is_current(view: &View, key: &Key, revision: u64) -> bool {
     view.get(key).is_some_and(|now| now.revision() == revision)
 }
 
-async fn may(call: &RequestContext, access: &Access) -> bool {
+pub(super) async fn may(call: &RequestContext, access: &Access) -> bool {
     decide(&call.api, &call.user, access).await.is_allowed()
 }
 

@@ -11,7 +11,7 @@ pub(crate) use moment::of_path as moment_of_path;
 
 use super::secret_reads::SecretReads;
 use crate::conversion;
-use crate::filters::past;
+use crate::filters::{past, removed_values};
 use crate::registry::read_at::Moment;
 use crate::request::negotiate::{Accept, Form};
 use crate::request::query::options_invalid;
@@ -33,7 +33,15 @@ pub(crate) async fn get(
     let accept = call.accept()?;
     let include = call.include()?;
     let now_ms = now_ms(call, &accept, moment.as_ref())?;
-    let object = find(call, target, moment).await?;
+    let past_revision = moment
+        .as_ref()
+        .filter(|it| it.is_past())
+        .map(Moment::revision);
+    let mut object = find(call, target, moment).await?;
+    if let Some(revision) = past_revision {
+        let objects = std::slice::from_mut(&mut object);
+        Box::pin(removed_values::filter(call, target, revision, objects)).await?;
+    }
     if let Some(reads) = SecretReads::of(call, target) {
         reads.record([&object]);
     }
@@ -118,6 +126,8 @@ pub(crate) async fn list(
     .await?;
     if moment.is_past() {
         past::check_page(call, target, moment.revision(), &page.objects).await?;
+        let (revision, objects) = (moment.revision(), &mut page.objects);
+        Box::pin(removed_values::filter(call, target, revision, objects)).await?;
     }
     call.registry().secrets().open_all(&mut page.objects)?;
     if let Some(reads) = SecretReads::of(call, target) {

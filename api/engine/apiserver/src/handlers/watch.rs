@@ -8,6 +8,7 @@ use super::read;
 use super::secret_reads::SecretReads;
 use crate::conversion;
 use crate::filters::past;
+use crate::filters::removed_values::Expiry;
 use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
@@ -44,6 +45,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             .unwrap_or(view.revision)
     };
     past::check_watch(call, target, &selection, from).await?;
+    let expiry = Expiry::of(call, target, from).await?;
     let namespace = match target.namespace.as_str() {
         "" => selection.namespace(),
         namespace => Some(namespace),
@@ -88,6 +90,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
                 selection,
                 printer,
                 secrets,
+                expiry,
                 initial: initial.into_iter(),
                 initial_ends: plan.marks_end.then_some(view.revision),
                 taken: Vec::new().into_iter(),

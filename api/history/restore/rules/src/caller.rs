@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use admission::write::{Refusal, Write};
 use eventstore::{Key, Object};
+use kinds::mask::RemovedValues;
 use serde_json::Value;
 
 pub const SECRET_NEEDS_RIGHT: &str =
@@ -20,6 +21,11 @@ pub trait Caller {
 
     /// Whether the object has values that the caller may not see.
     fn masks(&self, key: &Key) -> bool;
+
+    /// The mask for what an answer shows of the object's past versions. It must never reach a write. None if the caller needs none.
+    fn removed_values(&self, _: &Key) -> Option<RemovedValues> {
+        None
+    }
 
     /// An empty name stands for the cluster.
     fn may_restore_in(&self, namespace: &str) -> bool;

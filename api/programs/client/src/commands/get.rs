@@ -2,6 +2,7 @@
 
 use super::live_restore::targets::words;
 use super::resource::{Target, escape, kind_or_object};
+use super::secret_mask;
 use crate::connection::Connection;
 use crate::{input, output};
 use anyhow::Result;
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 use std::process::ExitCode;
 use types::json::{items, text};
 
-const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
+pub(super) const TABLE: &str = "application/json;as=Table;v=v1;g=meta.k8s.io";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -52,6 +53,14 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["output", "wide"])]
     only_names: bool,
 
+    /// Print the values of Secrets instead of masking them
+    #[arg(long)]
+    show_secrets: bool,
+
+    /// For 'reckon mcp': print an object whose removed values are masked, instead of failing
+    #[arg(long, hide = true, requires = "output")]
+    allow_masks: bool,
+
     #[command(flatten)]
     connection: Connection,
 }
@@ -75,7 +84,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let shows_namespace =
             is_list && args.all_namespaces && !std::mem::take(&mut target.namespace).is_empty();
         // A Secret's annotations can have its values, and a table does not need them.
-        let include = if shows_namespace || args.only_names {
+        let include = if args.allow_masks {
+            "Object"
+        } else if shows_namespace || args.only_names {
             "Metadata"
         } else {
             "None"
@@ -89,7 +100,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         client
             .pages(
                 &path,
-                if format.is_some() {
+                if format.is_some() && !args.allow_masks {
                     "application/json"
                 } else {
                     TABLE
@@ -101,6 +112,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         match format {
             None if args.only_names => names.extend(qualified_names(&target, &pages)),
             None => tables.extend(table(&pages, shows_namespace, args.wide)),
+            Some(_) if args.allow_masks => {
+                objects.extend(pages.iter().flat_map(row_objects).cloned())
+            }
             Some(_) if is_list => objects.extend(pages.iter().flat_map(typed_items)),
             Some(_) => objects.extend(pages),
         }
@@ -118,12 +132,20 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     {
         metadata.shift_remove("managedFields");
     }
+    if !args.show_secrets {
+        objects.iter_mut().for_each(secret_mask::mask_object);
+    }
     let answer = match objects.len() == 1 && !has_list {
         true => objects.remove(0),
         false => json!({"apiVersion": "v1", "kind": "List", "items": objects}),
     };
     output::print(format, &answer, || tables.join("\n"))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The objects of a table that was asked for with `includeObject=Object`. Under `/at/`, only this form has them with masks.
+pub(super) fn row_objects(table: &Value) -> impl Iterator<Item = &Value> {
+    items(&table["rows"]).iter().map(|row| &row["object"])
 }
 
 /// The items of a built-in list do not name their kind.

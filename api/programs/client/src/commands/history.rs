@@ -9,7 +9,6 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use eventstore::Time;
-use kinds::mask;
 use protocol::{Change, ChangePage, Coverage, Folded, Received, RequestOutcome};
 use serde_json::json;
 
@@ -46,7 +45,7 @@ Without -n or -A, the namespace is that of the kubeconfig context, or 'default',
 namespaces. Changes are listed oldest first. A deleted object keeps its \
 history. By default only the newest 10,000 changes are listed: use --limit to change that number, and --before to page through older changes.
 
-With -o and one object but no filter, every change is listed and Secrets are not masked.")]
+With -o and one object but no filter, every change is listed.")]
 pub struct Args {
     #[command(flatten)]
     pub search: search::Args,
@@ -228,10 +227,9 @@ async fn object_history(
     if listing.is_empty() {
         (listing.items, listing.older) = object::list(client, target, limit, args.before).await?;
         listing.limit_coverage_to_items();
-        if format.is_none() && !args.search.show_secrets {
+        if !args.search.show_secrets {
             for item in &mut listing.items {
-                let Change { key, diff, .. } = &mut **item;
-                mask::change(key.as_ref(), diff.as_mut());
+                *item = super::secret_mask::masked(item)?;
             }
         }
     }

@@ -1,5 +1,6 @@
 //! `reckon images`: the images that ran in a period, from the pods at its start and their changes during it.
 
+use super::get::{TABLE, row_objects};
 use super::resource::escape;
 use super::search::{MAX_PAGE, Search};
 use super::unseen;
@@ -107,15 +108,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .as_ref()
         .map(|name| format!("/namespaces/{}", escape(name)))
         .unwrap_or_default();
-    let mut at_start = |page: Value| {
-        items(&page["items"])
-            .iter()
-            .for_each(|pod| runs.see(pod, true))
-    };
+    let mut at_start = |page: Value| row_objects(&page).for_each(|pod| runs.see(pod, true));
     match client
         .pages(
-            &format!("/at/{}/api/v1{scope}/pods?", escape(&since)),
-            "application/json",
+            &format!(
+                "/at/{}/api/v1{scope}/pods?includeObject=Object",
+                escape(&since)
+            ),
+            TABLE,
             &mut at_start,
         )
         .await

@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use kinds::mask;
 use protocol::RestoreRequest;
 
 use crate::exit_code::INTERRUPTED;
@@ -108,11 +107,11 @@ pub async fn run(
     let awaited = flags
         .wait
         .map(|limit_s| (limit_s, protocol::RestoreResult::clone(&answer)));
+    if !flags.show_secrets {
+        answer = super::secret_mask::masked(&answer)?;
+    }
     if let Some(limit_s) = flags.wait {
         wait::add_to_commands(&mut answer, limit_s);
-    }
-    if format.is_none() && !flags.show_secrets {
-        mask_secrets(&mut answer);
     }
     match answer
         .manifests
@@ -136,12 +135,6 @@ pub async fn run(
     tokio::select! {
         code = wait::run(client, restore.request(), &answer, limit_s) => code,
         () = stop => Ok(ExitCode::from(INTERRUPTED)),
-    }
-}
-
-fn mask_secrets(answer: &mut protocol::RestoreResult) {
-    for item in answer.items.iter_mut().flatten() {
-        mask::change(Some(&item.key), Some(&mut item.diff));
     }
 }
 

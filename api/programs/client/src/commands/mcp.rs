@@ -15,13 +15,12 @@ use rmcp::model::{
 };
 use rmcp::service::RequestContext;
 use rmcp::{ErrorData, RoleServer, ServerHandler, ServiceExt};
-use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Semaphore;
 
 use crate::connection::Connection;
 use crate::exit_code::{PLAN_HAS_PROBLEMS, PLAN_IS_INCOMPLETE};
-use tools::{Invocation, JSON_OUTPUT, TOOLS};
+use tools::{Invocation, TOOLS};
 
 const MAX_CALLS: usize = 4;
 const MAX_ANSWER_BYTES: usize = 100_000;
@@ -132,7 +131,6 @@ impl Server {
         }: Invocation,
     ) -> Result<String> {
         let _turn = self.running.acquire().await?;
-        let is_json = arguments.iter().any(|it| it == JSON_OUTPUT);
         let mut program = tokio::process::Command::new(std::env::current_exe()?);
         program
             .arg(command)
@@ -149,10 +147,7 @@ impl Server {
             let _ = stdin.write_all(input.as_bytes()).await;
         }
         let output = child.wait_with_output().await?;
-        let text = match is_json && !output.stdout.is_empty() {
-            true => masked(serde_json::from_slice(&output.stdout)?)?,
-            false => String::from_utf8_lossy(&output.stdout).into_owned(),
-        };
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
         // The warnings must not be cut off with a long answer.
         let warnings = cut(
             String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -187,19 +182,6 @@ fn content(text: &str) -> Vec<ContentBlock> {
         }
     }
     vec![ContentBlock::text(cut(visible, MAX_ANSWER_BYTES))]
-}
-
-/// An object or a list.
-fn masked(mut answer: Value) -> Result<String> {
-    let objects = match answer["kind"] == "List" {
-        true => types::json::ensure_list(&mut answer["items"]),
-        false => std::slice::from_mut(&mut answer),
-    };
-    objects
-        .iter_mut()
-        .filter(|it| it["kind"] == "Secret")
-        .for_each(|it| kinds::mask::pair("secrets", Some(it), None));
-    crate::output::yaml(&answer)
 }
 
 #[cfg(test)]

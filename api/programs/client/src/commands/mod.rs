@@ -36,6 +36,7 @@ pub mod revocation;
 mod scope;
 mod scrub_note;
 pub mod search;
+mod secret_mask;
 pub mod secrets;
 pub mod shred;
 pub mod status;

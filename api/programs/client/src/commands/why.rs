@@ -9,7 +9,6 @@ mod state;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use kinds::mask;
 use protocol::{
     ActorKind, Chain, ChangeType, Diagnosis, Faults, HealthState, ObjectState, Received,
 };
@@ -117,10 +116,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     if args.at.is_some() && answer.at.is_none() {
         bail!("this server cannot explain the past; upgrade it");
     }
-    if args.connection.output.is_none() && !args.show_secrets {
-        for link in &mut answer.chain {
-            mask::change(link.key.as_ref(), link.diff.as_mut());
-        }
+    if !args.show_secrets {
+        answer = super::secret_mask::masked(&answer)?;
     }
     if answer.chain.is_empty() && answer.state.is_none() {
         bail!("no cause found in the history for {target}");

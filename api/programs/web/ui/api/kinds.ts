@@ -4,6 +4,7 @@ import { useQuery } from "@tanstack/react-query";
 import { useParams } from "../state/location";
 import { ApiError, json, pathAt, segment } from "./client";
 import type { KubeObject, Owner } from "./kubernetes";
+import { readObject } from "./objects";
 import { caching, firstChange } from "./queries";
 import type { FieldChange, Key, Resource } from "./types";
 
@@ -82,7 +83,7 @@ export function useKinds(at = "") {
 export function useObject(kind: Kind, key: Key) {
   const { at = "" } = useParams();
   const queryFn = async ({ signal }: { signal: AbortSignal }): Promise<KubeObject> => {
-    if (resourceOf(kind) !== "secrets") return json(pathAt(at, pathOf(kind, key.namespace, key.name)), { signal });
+    if (resourceOf(kind) !== "secrets") return readObject(pathAt(at, pathOf(kind, key.namespace, key.name)), signal);
     const last = await firstChange({ ...key, until: at, unfold: true, objects: true }, signal);
     if (last?.object && last.change !== "deleted") return last.object;
     throw new ApiError(404, `the retained history has no version of secrets "${key.name}" at this moment`);

@@ -4,6 +4,7 @@ import { keepPreviousData, QueryClient, useQuery } from "@tanstack/react-query";
 import { MINUTE } from "../format";
 import { useParams } from "../state/location";
 import { codeOf, json, pathAt, type Query, withQuery } from "./client";
+import { readList } from "./objects";
 import type { Change, ChangePage } from "./types";
 
 /** Pages that one search reads before it asks the user. A page covers about 20,000 events. */
@@ -50,6 +51,13 @@ export function useGet<T>(path: string, query: Query, live: boolean, { accept, e
 export function useAt<T>(path: string, query: Query = {}, options?: Options) {
   const { at = "" } = useParams();
   return useGet<T>(pathAt(at, path), query, !at, options);
+}
+
+/** Lists whole objects at the slider's moment. */
+export function useListAt(path: string, query: Query = {}) {
+  const { at = "" } = useParams();
+  const url = withQuery(pathAt(at, path), query);
+  return useQuery({ queryKey: [url], queryFn: ({ signal }) => readList(url, signal), ...caching(!at) });
 }
 
 export const changePage = (query: Query, signal?: AbortSignal): Promise<ChangePage> =>

@@ -4,11 +4,12 @@ import { useQuery } from "@tanstack/react-query";
 import { useCallback } from "react";
 import { visible } from "../format";
 import { useParams } from "../state/location";
-import { codeOf, json, pathAt } from "./client";
+import { codeOf, pathAt } from "./client";
 import { useJudge } from "./faults";
 import { type Health, workloadHealth } from "./health";
 import { controllerOf, type Kind, keyOf, pathOf, WORKLOADS } from "./kinds";
-import type { KubeObject, List } from "./kubernetes";
+import type { KubeObject } from "./kubernetes";
+import { readList } from "./objects";
 import { caching } from "./queries";
 
 export interface Workload {
@@ -23,7 +24,7 @@ export function useWorkloads() {
     const refusals = new Map<string, unknown>();
     const lists = WORKLOADS.map(async (kind): Promise<Workload[]> => {
       try {
-        const { items } = await json<List>(pathAt(at, pathOf(kind, ns)), { signal });
+        const { items } = await readList(pathAt(at, pathOf(kind, ns)), signal);
         const own = items.filter((object) => controllerOf(object)?.kind !== "CronJob");
         return own.map((object) => ({ kind, object, health: workloadHealth(kind.kind, object) }));
       } catch (error) {

@@ -2,8 +2,8 @@
 
 import { healthOf } from "../api/health";
 import { JOBS, type Kind, keyOf, PODS, pathOf, REPLICA_SETS } from "../api/kinds";
-import type { KubeObject, List, Selector } from "../api/kubernetes";
-import { useAt } from "../api/queries";
+import type { KubeObject, Selector } from "../api/kubernetes";
+import { useListAt } from "../api/queries";
 import { imagesOf } from "../api/workloads";
 import { count } from "../format";
 import { Badge } from "./labels";
@@ -56,7 +56,7 @@ function Branch({ kind, object }: { kind: Kind; object: KubeObject }) {
 }
 
 function Children({ kind, owner }: { kind: Kind; owner: KubeObject }) {
-  const query = useAt<List>(pathOf(kind, owner.metadata.namespace), { labelSelector: selectorText(owner.spec?.selector) });
+  const query = useListAt(pathOf(kind, owner.metadata.namespace), { labelSelector: selectorText(owner.spec?.selector) });
   return (
     <Loaded query={query} what={kind.plural}>
       {({ items }) => {

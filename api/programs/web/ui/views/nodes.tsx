@@ -5,7 +5,7 @@ import { TABLE } from "../api/client";
 import { isUnwell, nodeHealth, podTone, rowStatus } from "../api/health";
 import { keyOf, NODES, PODS, pathOf } from "../api/kinds";
 import type { KubeObject, List, Resources, Table } from "../api/kubernetes";
-import { useAt, useGet } from "../api/queries";
+import { useAt, useGet, useListAt } from "../api/queries";
 import { TextField } from "../components/fields";
 import { Badge, Gauge } from "../components/labels";
 import { ObjectLink } from "../components/link";
@@ -36,7 +36,7 @@ function podsByNode(table?: Table): Map<string, PodRow[]> {
 export function Nodes() {
   const { at, ns, find = "" } = useParams();
   const [limit, setLimit] = useState(NODES_PER_PAGE);
-  const nodes = useAt<List>(pathOf(NODES));
+  const nodes = useListAt(pathOf(NODES));
   const pods = useAt<Table>(pathOf(PODS, ns), { includeObject: "None" }, { accept: TABLE });
   const metrics = useGet<List>("/apis/metrics.k8s.io/v1beta1/nodes", {}, true, { enabled: !at });
   const byNode = useMemo(() => podsByNode(pods.data), [pods.data]);

@@ -3,8 +3,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { isUnwell, nodeHealth } from "../api/health";
 import { keyOf, NODES, pathOf } from "../api/kinds";
-import type { List } from "../api/kubernetes";
-import { caching, searchChanges, useAt, useGet } from "../api/queries";
+import { caching, searchChanges, useGet, useListAt } from "../api/queries";
 import type { MemberList, MirrorStatus, Status } from "../api/types";
 import { useWorkloads } from "../api/workloads";
 import { ChangePanel } from "../components/change-panel";
@@ -93,7 +92,7 @@ function NodesCard() {
       <h2>
         <Link to="nodes">Nodes</Link>
       </h2>
-      <Loaded query={useAt<List>(pathOf(NODES))} what="nodes">
+      <Loaded query={useListAt(pathOf(NODES))} what="nodes">
         {({ items }) => {
           const unwell = items.filter((node) => isUnwell(nodeHealth(node)));
           return (

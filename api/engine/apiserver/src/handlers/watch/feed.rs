@@ -5,6 +5,7 @@
 use super::events::{Event, converted_events, seen};
 use super::printer::{AROUND_BYTES, Printer};
 use crate::catalogs::Catalogs;
+use crate::filters::removed_values::Expiry;
 use crate::handlers::secret_reads::SecretReads;
 use crate::metrics::Open;
 use crate::request::negotiate::Form;
@@ -66,6 +67,8 @@ pub(super) struct Feed {
     pub printer: Printer,
     /// Some in a watch of Secrets.
     pub secrets: Option<(Secrets, SecretReads)>,
+    /// Some if the watch starts over an hour ago, and its user may not see removed values.
+    pub expiry: Option<Expiry>,
     /// What there is, to be sent as ADDED before anything else.
     pub initial: std::vec::IntoIter<Arc<Object>>,
     /// The revision that a bookmark names behind it.
@@ -143,6 +146,9 @@ impl Feed {
         if let Some(revision) = self.removed_at {
             changes.retain(|change| change.revision <= revision);
         }
+        if let Some(expiry) = &self.expiry {
+            seams::blocking(|| check_expiry(expiry, &self.selection, &changes))?;
+        }
         let kind = &self.printer.target.kind;
         if let Some((secrets, reads)) = &self.secrets {
             let mut events = Vec::with_capacity(changes.len());
@@ -207,6 +213,28 @@ impl Feed {
         }
         pending.freeze()
     }
+}
+
+/// Fails if the changes would send a value that was removed over an hour ago.
+fn check_expiry(
+    expiry: &Expiry,
+    selection: &Selection,
+    changes: &[Arc<Change>],
+) -> Result<(), StatusError> {
+    for change in changes.iter().filter(|it| it.revision <= expiry.revision) {
+        let (before, after) = (&change.before, &change.after);
+        if selection.depends_on_version() {
+            // Only their conversions tell which version is sent.
+            before
+                .iter()
+                .chain(after)
+                .try_for_each(|it| expiry.check(it))?;
+        } else if let Some((what, _)) = seen(selection, change, before, after) {
+            let sent = if what == "DELETED" { before } else { after };
+            sent.iter().try_for_each(|it| expiry.check(it))?;
+        }
+    }
+    Ok(())
 }
 
 /// Waits for a bookmark's time; for ever where none is wanted.

@@ -1,5 +1,7 @@
 //! Passes the writes of a plan through the write path.
 
+use std::borrow::Cow;
+
 use admission::write::{Effect, Overlay, Refusal, Stage, Transaction, Write};
 use serde_json::Value;
 
@@ -14,11 +16,24 @@ impl Planner<'_> {
         let transaction = Transaction::new(self.inputs.env, self.overlay.clone());
         let is_validated =
             !self.inputs.is_mirror || self.may_need_replacement(&transaction, &write);
-        let mut pending = transaction.begin(write)?;
+        let masked = self.refusal_mask(&write);
+        let mut pending = transaction.begin(write).map_err(&masked)?;
         if is_validated {
-            transaction.validate(&mut pending)?;
+            transaction.validate(&mut pending).map_err(&masked)?;
         }
         Ok(pending.object().clone())
+    }
+
+    /// Masks the removed values that a refusal of this write quotes.
+    fn refusal_mask(&self, write: &Write) -> impl Fn(Refusal) -> Refusal + use<> {
+        let mask = self.inputs.caller.removed_values(&write.key);
+        let quoted = mask.and_then(|mask| Some((mask, write.operation.object()?.clone())));
+        move |mut refusal| {
+            if let Some((mask, object)) = &quoted {
+                mask.mask_messages(object.clone(), [&mut refusal.status.message]);
+            }
+            refusal
+        }
     }
 
     /// Whether another object has taken the name, and our rules accept the past values. A refusal is then about the change alone.
@@ -67,19 +82,24 @@ impl Planner<'_> {
     ) -> Result<Option<(Step, Overlay)>, Refusal> {
         let kind = write.kind.clone();
         let mut transaction = Transaction::new(self.inputs.env, self.overlay.clone());
+        let masked = self.refusal_mask(&write);
         let written = match self.inputs.is_mirror {
-            true => transaction.write_foreign(write)?,
-            false => transaction.write(write)?,
+            true => transaction.write_foreign(write).map_err(masked)?,
+            false => transaction.write(write).map_err(masked)?,
         };
         if written.effect == Effect::Unchanged {
             return Ok(None);
         }
-        let old = written
+        let mut old = written
             .previous
             .map_or(Value::Null, |old| self.inputs.shown(&old));
         let prepared = transaction.finish();
+        let mut new = Cow::Borrowed(&written.object);
+        if let Some(mask) = self.inputs.caller.removed_values(&written.key) {
+            mask.mask_pair(&mut old, new.to_mut());
+        }
         let step = Step {
-            diff: action.diff(Some(&kind), &old, &written.object),
+            diff: action.diff(Some(&kind), &old, &new),
             expectations: prepared.expectations,
             changes: prepared.changes,
             new_owners: self.new_owners(&written.object),

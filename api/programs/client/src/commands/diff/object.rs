@@ -23,7 +23,7 @@ pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) 
         );
     }
     let format = args.connection.output;
-    if format.is_none() && !args.show_secrets {
+    if !args.show_secrets {
         mask::pair(&target.resource(), from.as_mut(), to.as_mut());
     }
     let names = [

@@ -14,7 +14,11 @@ pub fn print(
     let has_secrets = manifests
         .apply
         .iter()
-        .any(|it| it["kind"] == "Secret" && it["apiVersion"] == "v1");
+        .any(|it| it["kind"] == "Secret" && it["apiVersion"] == "v1")
+        || manifests
+            .patches
+            .iter()
+            .any(|it| it.key.resource == "secrets");
     ensure!(
         show_secrets || !has_secrets,
         "the manifests hold the values of Secrets: add --show-secrets, or --keep secrets"

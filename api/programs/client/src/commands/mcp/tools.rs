@@ -4,9 +4,6 @@ use anyhow::{Context, Result, bail, ensure};
 use rmcp::model::{self, JsonObject, ToolAnnotations};
 use serde_json::{Value, json};
 
-/// With this flag, the answer must be masked.
-pub const JSON_OUTPUT: &str = "--output=json";
-
 pub struct Tool {
     pub name: &'static str,
     description: &'static str,
@@ -235,7 +232,9 @@ impl Tool {
         }
         let names_object = last.iter().any(|it| it.contains('/'));
         match self.name {
-            "get" if names_object => arguments.push(JSON_OUTPUT.to_owned()),
+            "get" if names_object => {
+                arguments.extend(["--output=yaml", "--allow-masks"].map(str::to_owned))
+            }
             "logs" if !arguments.iter().any(|it| it.starts_with("--tail=")) => {
                 arguments.push("--tail=100".to_owned())
             }

@@ -2,8 +2,8 @@
 
 import { useMemo } from "react";
 import { EVENTS, type Kind, pathOf } from "../../api/kinds";
-import type { KubeObject, List } from "../../api/kubernetes";
-import { useAt } from "../../api/queries";
+import type { KubeObject } from "../../api/kubernetes";
+import { useListAt } from "../../api/queries";
 import type { Key } from "../../api/types";
 import { Badge } from "../../components/labels";
 import { Loaded } from "../../components/states";
@@ -26,7 +26,7 @@ const COLUMNS: Column<KubeObject>[] = [
 
 export function Events({ kind, of }: { kind: Kind; of: Key }) {
   const name = of.name.replace(/[\\,=]/g, "\\$&");
-  const query = useAt<List>(pathOf(EVENTS, of.namespace), {
+  const query = useListAt(pathOf(EVENTS, of.namespace), {
     fieldSelector: `involvedObject.kind=${kind.kind},involvedObject.name=${name}`,
   });
   const rows = useMemo(() => query.data?.items.toSorted((a, b) => lastSeen(b).localeCompare(lastSeen(a))) ?? [], [query.data]);

@@ -3,8 +3,8 @@
 import { Fragment } from "react";
 import { podHealth } from "../../api/health";
 import { type Kind, keyOf, PODS, pathOf, resourceOf, useKinds } from "../../api/kinds";
-import type { KubeObject, List, Owner } from "../../api/kubernetes";
-import { useAt } from "../../api/queries";
+import type { KubeObject, Owner } from "../../api/kubernetes";
+import { useListAt } from "../../api/queries";
 import { Badge, Gauge } from "../../components/labels";
 import { ObjectLink } from "../../components/link";
 import { OWNED, OwnerTree } from "../../components/owner-tree";
@@ -122,7 +122,7 @@ const POD_COLUMNS: Column<KubeObject>[] = [
 ];
 
 function NodePods({ node }: { node: KubeObject }) {
-  const query = useAt<List>(pathOf(PODS, useParams().ns), { fieldSelector: `spec.nodeName=${node.metadata.name}` });
+  const query = useListAt(pathOf(PODS, useParams().ns), { fieldSelector: `spec.nodeName=${node.metadata.name}` });
   const capacity = node.status?.allocatable ?? {};
   return (
     <Loaded query={query} what="pods">

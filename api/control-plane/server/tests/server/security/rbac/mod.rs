@@ -3,6 +3,7 @@
 mod escalation;
 mod handlers;
 mod lag;
+mod removed_values;
 mod reviews;
 mod webhook;
 

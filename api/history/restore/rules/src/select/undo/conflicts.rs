@@ -134,6 +134,28 @@ impl Inverter<'_> {
         Ok(reverted)
     }
 
+    /// Masks the removed values that the conflicts would show. The versions are those before the change, after it, and now.
+    pub(super) fn mask_values(
+        &self,
+        key: &Key,
+        versions: [&Value; 3],
+        conflicts: &mut [revert::Conflict],
+    ) {
+        let Some(mask) = self.caller.removed_values(key) else {
+            return;
+        };
+
+        let [mut before, mut after, mut now] = versions.map(Value::clone);
+        mask.mask_pair(&mut before, &mut after);
+        // It is a past version too, if later changes were already inverted.
+        mask.mask(&mut now);
+
+        for conflict in conflicts {
+            let values = [&before, &after, &now].map(|it| conflict.value_in(it).cloned());
+            conflict.values = values.map(Option::unwrap_or_default);
+        }
+    }
+
     /// Before and after an edit. None if one cannot be read.
     fn desired_sides(&self, edit: &Version) -> Read<Option<[Value; 2]>> {
         let change = self.reader.change(&edit.record)?;

@@ -421,8 +421,9 @@ impl Inverter<'_> {
         }
         let known = self.conflicts;
         let mut result = now.clone();
-        let conflicts = revert(kind, [&old, &new], &mut result, &|_| false);
+        let mut conflicts = revert(kind, [&old, &new], &mut result, &|_| false);
         if !conflicts.is_empty() {
+            self.mask_values(key, [&old, &new, &now], &mut conflicts);
             let reverted = self.decide_fields(change, &conflicts, later)?;
             result = now.clone();
             revert(kind, [&old, &new], &mut result, &|path| {

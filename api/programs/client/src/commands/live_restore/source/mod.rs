@@ -44,6 +44,9 @@ pub async fn run(
     };
     let plan = answer.manifests.as_mut().and_then(|it| it.source.take());
     let mut plan = plan.context("--apply-to needs a mirror of release 0.4 or later, and this server is none; nothing was changed")?;
+    if !flags.show_secrets {
+        answer = crate::commands::secret_mask::masked(&answer)?;
+    }
     if Outcomes::of(&request, &answer).is_stopped {
         plan.steps.clear();
         answer.items = None;
@@ -86,9 +89,6 @@ pub async fn run(
     let report = json!({"source": server.url(), "dryRun": request.dry_run, "done": writer.done, "notDone": rest, "left": answer.left, "conflicts": answer.conflicts});
     let failure = text::failure(&request, &answer);
     answer.dry_run = request.dry_run;
-    if !flags.show_secrets {
-        super::mask_secrets(&mut answer);
-    }
     if format.is_some() {
         text::remarks(&request, &answer)
             .iter()
