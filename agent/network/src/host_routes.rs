@@ -1,17 +1,20 @@
 //! Finds the routes of a host that lead a cluster's addresses elsewhere. Pods and Services would hide that network, or it would hide them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::Ipv4Addr;
 
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
+use rtnetlink::packet_route::AddressFamily;
+use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage, RouteProtocol, RouteType};
 
-use crate::pods::netlink::Netlink;
+use crate::pods::netlink::{Netlink, ROUTE_PROTOCOL, route_destination};
 
 /// The default ranges are in this one. A route that covers all of it, such as a VPN's, leaves no choice and is ignored.
 pub const PRIVATE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 0, 0, 0), 8);
 /// The names of the agents' interfaces start with this.
-pub(crate) const OWN_INTERFACES: &str = "reckon";
+const OWN_INTERFACES: &str = "reckon";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
@@ -23,6 +26,33 @@ pub struct Route {
 }
 
 impl Route {
+    /// `names` has the interfaces' names by index.
+    fn of(message: &RouteMessage, names: &BTreeMap<u32, String>) -> Self {
+        let mut route = Self {
+            destination: match route_destination(message) {
+                Some(IpNet::V4(destination)) => destination,
+                _ => Ipv4Net::default(),
+            },
+            interface: "several interfaces".to_owned(),
+            has_gateway: false,
+            is_own: message.header.protocol == RouteProtocol::from(ROUTE_PROTOCOL),
+        };
+
+        for attribute in &message.attributes {
+            match attribute {
+                RouteAttribute::Oif(index) if let Some(name) = names.get(index) => {
+                    route.is_own |= name.starts_with(OWN_INTERFACES);
+                    route.interface.clone_from(name);
+                }
+                RouteAttribute::Gateway(_) | RouteAttribute::MultiPath(_) => {
+                    route.has_gateway = true
+                }
+                _ => {}
+            }
+        }
+        route
+    }
+
     pub fn overlaps(&self, range: Ipv4Net) -> bool {
         let destination = self.destination;
         !destination.contains(&PRIVATE)
@@ -42,7 +72,14 @@ pub struct Routes(pub Vec<Route>);
 
 impl Routes {
     pub async fn read() -> io::Result<Self> {
-        Ok(Self(Netlink::connect()?.unicast_routes().await?))
+        let netlink = Netlink::connect()?;
+        let names = netlink.link_names().await?;
+        let messages = netlink.all_routes(AddressFamily::Inet).await?;
+
+        let unicast = messages
+            .iter()
+            .filter(|it| it.header.kind == RouteType::Unicast);
+        Ok(Self(unicast.map(|it| Route::of(it, &names)).collect()))
     }
 
     /// The routes of others that overlap a range.

@@ -5,7 +5,7 @@ use std::io;
 use std::net::IpAddr;
 
 use futures::{Stream, TryStreamExt};
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
@@ -14,7 +14,7 @@ use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage,
 };
 use rtnetlink::packet_route::route::{
-    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol, RouteType,
+    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol,
 };
 use rtnetlink::{
     Handle, LinkBridge, LinkUnspec, LinkVxlan, LinkWireguard, NeighbourMessageBuilder,
@@ -22,13 +22,11 @@ use rtnetlink::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::host_routes::{OWN_INTERFACES, Route};
-
 /// Linux's traditional VXLAN port, which flannel and k3s use too. WireGuard takes the same, so firewalls need one rule.
 pub(super) const TUNNEL_PORT: u16 = 8472;
 const VXLAN_ID: u32 = 114;
 /// Marks our routes (`ip route show proto 114`). No routing daemon has registered this number.
-const ROUTE_PROTOCOL: u8 = 114;
+pub(crate) const ROUTE_PROTOCOL: u8 = 114;
 const DUMP_ATTEMPTS: usize = 10;
 
 pub(crate) enum NextHop {
@@ -325,9 +323,8 @@ impl Netlink {
         family: AddressFamily,
         metric: u32,
     ) -> io::Result<BTreeMap<IpNet, RouteMessage>> {
-        let dump = || self.handle.route().dump().match_family(family).execute();
         let mut ours = BTreeMap::new();
-        for route in complete_dump(dump).await? {
+        for route in self.all_routes(family).await? {
             if route.header.protocol != RouteProtocol::from(ROUTE_PROTOCOL)
                 || !route.attributes.contains(&RouteAttribute::Priority(metric))
             {
@@ -338,55 +335,24 @@ impl Netlink {
         Ok(ours)
     }
 
-    /// Those of IPv4, from all tables.
-    pub async fn unicast_routes(&self) -> io::Result<Vec<Route>> {
+    /// The routes of all tables.
+    pub async fn all_routes(&self, family: AddressFamily) -> io::Result<Vec<RouteMessage>> {
+        complete_dump(|| self.handle.route().dump().match_family(family).execute()).await
+    }
+
+    /// By index.
+    pub async fn link_names(&self) -> io::Result<BTreeMap<u32, String>> {
         let links = complete_dump(|| self.handle.link().dump().execute()).await?;
-        let names = BTreeMap::from_iter(links.iter().filter_map(|link| {
+
+        let names = links.into_iter().filter_map(|link| {
             link.attributes
-                .iter()
+                .into_iter()
                 .find_map(|attribute| match attribute {
                     LinkAttribute::IfName(name) => Some((link.header.index, name)),
                     _ => None,
                 })
-        }));
-
-        let dump = || {
-            self.handle
-                .route()
-                .dump()
-                .match_family(AddressFamily::Inet)
-                .execute()
-        };
-        let mut routes = Vec::new();
-        for message in complete_dump(dump).await? {
-            if message.header.kind != RouteType::Unicast {
-                continue;
-            }
-
-            let mut route = Route {
-                destination: match route_destination(&message) {
-                    Some(IpNet::V4(destination)) => destination,
-                    _ => Ipv4Net::default(),
-                },
-                interface: "several interfaces".to_owned(),
-                has_gateway: false,
-                is_own: message.header.protocol == RouteProtocol::from(ROUTE_PROTOCOL),
-            };
-            for attribute in &message.attributes {
-                match attribute {
-                    RouteAttribute::Oif(index) if let Some(name) = names.get(index) => {
-                        route.is_own |= name.starts_with(OWN_INTERFACES);
-                        route.interface = name.to_string();
-                    }
-                    RouteAttribute::Gateway(_) | RouteAttribute::MultiPath(_) => {
-                        route.has_gateway = true
-                    }
-                    _ => {}
-                }
-            }
-            routes.push(route);
-        }
-        Ok(routes)
+        });
+        Ok(names.collect())
     }
 
     pub async fn replace_route(&self, to: IpNet, hop: NextHop, metric: u32) -> io::Result<()> {
@@ -430,7 +396,7 @@ where
 }
 
 /// `None` for a default route.
-fn route_destination(route: &RouteMessage) -> Option<IpNet> {
+pub(crate) fn route_destination(route: &RouteMessage) -> Option<IpNet> {
     let network = route.attributes.iter().find_map(|found| match found {
         RouteAttribute::Destination(RouteAddress::Inet(network)) => Some(IpAddr::V4(*network)),
         RouteAttribute::Destination(RouteAddress::Inet6(network)) => Some(IpAddr::V6(*network)),
