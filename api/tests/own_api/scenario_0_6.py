@@ -5,7 +5,7 @@ from scenario import files, manifest
 from session import Session
 
 # Fields that 0.6 added, and that differ in each run.
-VARYING = "coverage.text searched.from searched.to actor.credential"
+VARYING = "coverage.text searched.from searched.to actor.credential unseen.what"
 
 
 def run(session: Session) -> None:
