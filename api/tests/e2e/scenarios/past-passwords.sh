@@ -18,6 +18,8 @@ grep -q '"DB_PASSWORD":"\*\*\*"' "$work/export" || wrong "the export lacks the k
 ! as_team reckon get configmaps -n "$ns" --at "$moment" -o yaml 2>"$work/error" || wrong "a viewer gets the whole ConfigMap"
 grep -q 'removed since' "$work/error" || wrong "the refusal does not say why: $(cat "$work/error")"
 as_team reckon get configmaps -n "$ns" --at "$moment" | grep '^app ' || wrong "the table lacks the ConfigMap"
+as_team reckon diff configmap/app -n "$ns" --since "$moment" -o json >"$work/diff"
+[ "$(jq -r .from.object.data.DB_PASSWORD "$work/diff")" = '***' ] || wrong "the diff lacks the masked object: $(cat "$work/diff")"
 
 grant edit
 as_team reckon export -n "$ns" >"$work/export"

@@ -100,7 +100,7 @@ pub async fn run(mut args: Args) -> Result<ExitCode> {
                 );
             }
             match object::run(&client, &args, object, &moments).await {
-                // The server can show an object to an auditor, and one whose values must be masked.
+                // The server can show an object to an auditor, and a Secret with its values masked.
                 Err(error) if is_forbidden(&error) => {
                     let (kind, namespace, name) = input::object::split(object)?;
                     args.namespace = namespace.map(str::to_owned).or(args.namespace);

@@ -2,19 +2,32 @@
 
 use anyhow::{Context, Result, bail};
 use kinds::mask;
+use protocol::DiffPage;
 use serde_json::{Value, json};
 
-use super::{Args, Moments, render};
+use super::{Args, Moments, is_forbidden, render};
+use crate::commands::get::{TABLE, row_objects};
 use crate::commands::resource::{Target, escape};
 use crate::commands::scope::Scope;
 use crate::output;
 use crate::rest::Client;
 
+struct Side {
+    object: Option<Value>,
+    /// It has removed values that the user may not see.
+    is_masked: bool,
+}
+
 pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) -> Result<()> {
     let target = Target::resolve(client, object, args.namespace.as_deref()).await?;
-    let managed_fields = args.show_managed_fields;
-    let mut from = read(client, &target, Some(&moments.from), managed_fields).await?;
-    let mut to = read(client, &target, moments.to.as_deref(), managed_fields).await?;
+    let [mut from, mut to] = read_both(client, &target, moments).await?;
+    for object in from.iter_mut().chain(&mut to) {
+        if let Some(metadata) = object["metadata"].as_object_mut()
+            && !args.show_managed_fields
+        {
+            metadata.shift_remove("managedFields");
+        }
+    }
     if from.is_none() && to.is_none() {
         let flag = args.namespace.as_ref().map(|name| format!(" -n {name}"));
         bail!(
@@ -47,26 +60,54 @@ pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) 
     output::print(format, &scope.label(&value), String::new)
 }
 
-async fn read(
+async fn read_both(
     client: &Client,
     target: &Target,
-    at: Option<&str>,
-    managed_fields: bool,
-) -> Result<Option<Value>> {
+    moments: &Moments,
+) -> Result<[Option<Value>; 2]> {
+    let read_at = async |at: Option<&str>| {
+        let side = read(client, target, at).await;
+        side.with_context(|| format!("failed to read {target} at {}", at.unwrap_or("now")))
+    };
+    let from = read_at(Some(&moments.from)).await?;
+    let to = read_at(moments.to.as_deref()).await?;
+
+    // Only the server can tell whether two masked values differ.
+    if from.is_masked && to.is_masked {
+        let path = format!(
+            "/reckon/v1/diff?{}&from={}&to={}&observed=true&managedFields=true",
+            target.query(),
+            escape(&moments.from),
+            escape(moments.to.as_deref().unwrap_or_default())
+        );
+        let mut page: DiffPage = client.read(&path).await?;
+        if let Some(difference) = page.items.pop() {
+            return Ok([difference.before, difference.after]);
+        }
+    }
+    Ok([from.object, to.object])
+}
+
+async fn read(client: &Client, target: &Target, at: Option<&str>) -> Result<Side> {
     let path = match at {
         Some(at) => format!("/at/{}{}", escape(at), target.path()),
         None => target.path(),
     };
-    let mut object = client
-        .find(&path)
-        .await
-        .with_context(|| format!("failed to read {target} at {}", at.unwrap_or("now")))?;
-    if let Some(metadata) = object
-        .as_mut()
-        .and_then(|object| object["metadata"].as_object_mut())
-        .filter(|_| !managed_fields)
-    {
-        metadata.shift_remove("managedFields");
+    match client.find(&path).await.map_err(anyhow::Error::from) {
+        Err(error) if is_forbidden(&error) && at.is_some() && target.resource() != "secrets" => {
+            let mut object = None;
+            let mut take = |table: Value| object = row_objects(&table).next().cloned();
+            client
+                .pages(&format!("{path}?includeObject=Object"), TABLE, &mut take)
+                .await?;
+            Ok(Side {
+                object,
+                is_masked: true,
+            })
+        }
+        found => Ok(Side {
+            object: found?,
+            is_masked: false,
+        }),
     }
-    Ok(object)
 }
