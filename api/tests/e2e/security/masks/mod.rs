@@ -56,7 +56,7 @@ kind: ClusterRole
 metadata: {name: writer}
 rules:
 - apiGroups: ['*']
-  resources: [configmaps, services, pods, deployments, statefulsets, cronjobs, widgets]
+  resources: [configmaps, services, pods, deployments, statefulsets, controllerrevisions, cronjobs, widgets]
   verbs: [create, update, patch, delete]
 ";
 
