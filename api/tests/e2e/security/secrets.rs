@@ -103,7 +103,7 @@ fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
         "is now the only member",
     );
 
-    let restore = format!("restore --data-dir {} --from", cluster.path("").display());
+    let from_backup = format!("recover --data-dir {} --backup", cluster.path("").display());
     let wipe = |cluster: &Cluster| fs::remove_dir_all(cluster.path("")).unwrap();
     wipe(&cluster);
     for (arguments, why) in [
@@ -118,14 +118,14 @@ fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
             "does not have the key",
         ),
     ] {
-        fails(reckon(&cluster, &format!("{restore} {arguments}")), why);
+        fails(reckon(&cluster, &format!("{from_backup} {arguments}")), why);
         assert!(!cluster.path("").exists());
     }
 
     cluster.set("--agents", "0");
     let restored = reckon(
         &cluster,
-        &format!("{restore} {url} {with_key} --at {first}"),
+        &format!("{from_backup} {url} {with_key} --at {first}"),
     );
     succeeds(
         restored,
@@ -138,7 +138,7 @@ fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
     cluster.stop();
 
     wipe(&cluster);
-    let restored = reckon(&cluster, &format!("{restore} {url} --without-secrets"));
+    let restored = reckon(&cluster, &format!("{from_backup} {url} --without-secrets"));
     succeeds(
         restored,
         "cannot be decrypted: default/created, default/login, default/release",
