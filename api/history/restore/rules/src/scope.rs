@@ -251,8 +251,7 @@ impl Scope {
             .collect())
     }
 
-    /// A restore of all kinds fails if the size bound has pruned one of them, because it would look complete without it. A kind that the
-    /// policy keeps for a shorter time is left alone.
+    /// A restore of all kinds fails if the versions of one have been pruned, because it would look complete without them.
     fn require_versions(&self, kind: &Kind, past: &Moment, view: &View) -> Result<(), StatusError> {
         let resource = kind.resource();
         let has_all_kinds = self.is_whole || (self.selector.is_some() && self.resources.is_empty());
@@ -260,13 +259,11 @@ impl Scope {
             return Ok(());
         }
 
-        let policy = view.settings.policy.as_ref();
         let is_left_out = (!kind.namespaced && self.namespace.is_some())
             || self
                 .exclude
                 .iter()
-                .any(|it| it.resource == resource && it.name.is_none())
-            || policy.is_some_and(|it| it.resources.contains_key(resource.as_str()));
+                .any(|it| it.resource == resource && it.name.is_none());
         if is_left_out {
             return Ok(());
         }

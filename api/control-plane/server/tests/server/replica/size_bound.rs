@@ -143,7 +143,8 @@ async fn a_restore_does_not_pass_over_a_kind_that_the_bound_has_pruned() {
     write(&server, "DELETE", &format!("{accounts}/shop"), json!({})).await;
     rewrite(&server, "cache", 40, 100_000).await;
     let later = server.replica().view().revision - 1;
-    set(&server, json!({"maxBytes": 2 * MIB})).await;
+    let policy = json!({"maxBytes": 2 * MIB, "resources": {"configmaps": "1y"}});
+    set(&server, policy).await;
     assert_eq!(pass(&server).await, 0);
 
     let mut request = json!({"namespace": "default", "at": at.to_string()});
