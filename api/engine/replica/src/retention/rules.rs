@@ -67,7 +67,12 @@ mod tests {
             (None, Some(AgeS(5)), None, "5s* - - - forever"),
             (None, None, Some(AgeS(5)), "forever 5s* 5s* - forever"),
             (Some(&policy), None, None, "900s 30s - 60s 10s"),
-            (Some(&policy), Some(Revisions(7)), None, "7* 30s - 60s 10s"),
+            (
+                Some(&policy),
+                Some(Revisions(7)),
+                None,
+                "7revisions* 30s - 60s 10s",
+            ),
             (Some(&policy), Some(Forever), None, "forever* 30s - 60s 10s"),
             (
                 Some(&policy),
