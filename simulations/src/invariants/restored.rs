@@ -1,6 +1,6 @@
 //! A restore reproduces the past, both as a new cluster from an archive and as desired state written into the live cluster.
 //!
-//! Any server writes the archive during the run, and the code of `reckon restore --backup` restores it in memory. The whole desired state of
+//! Any server writes the archive during the run, and the code of `reckon recover` restores it in memory. The whole desired state of
 //! every object is compared.
 
 use super::Violation;

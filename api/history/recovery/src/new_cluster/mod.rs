@@ -1,4 +1,4 @@
-//! Creates a new cluster's data directory from an archive: `reckon recover` and `reckon restore --backup URL --data-dir DIR`.
+//! Creates a new cluster's data directory from an archive: `reckon recover`.
 //!
 //! The chain that contains the moment is loaded, from the newest base before the moment to its end, and becomes the new cluster's history.
 //! A `restored` event then names the old cluster and skips the revisions that it may have issued after its last backup. Further events

@@ -93,7 +93,7 @@ impl LocalApply {
         for failure in &mut plan.failures {
             if self.may_quote_secret(failure) {
                 failure.error.message = format!(
-                    "refused with code {}; the message is withheld because it may quote a Secret. To see it, run 'reckon apply --atomic \
+                    "refused with code {}; the message is withheld because it may quote a Secret. To see it, run 'reckon apply \
                      --force-conflicts --dry-run -f FILE'",
                     failure.error.code
                 );
