@@ -122,7 +122,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver archive atomic-file audit checkpoint client eventstore eventstore-disk nodes outbound private-files protocol recovery replay replica restore seams security server simulations tasks text-file types web",
+        "adoption agent apiserver archive atomic-file audit checkpoint client encoding eventstore eventstore-disk nodes outbound private-files protocol recovery replay replica restore seams security server simulations tasks text-file types web",
     ),
 ];
 
