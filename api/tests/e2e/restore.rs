@@ -133,7 +133,7 @@ fn one_object_back_and_forth() {
         let name = cluster.kubectl(&["get", "replicasets", "-o", "name"]);
         Some(name).filter(|name| !name.is_empty()).ok_or("none")
     });
-    // Whoever has chosen a namespace means no other.
+    // The context's namespace is no scope.
     let choose = "--namespace=default";
     cluster.kubectl(&["config", "set-context", "--current", choose]);
     for (arguments, why) in [
@@ -141,10 +141,7 @@ fn one_object_back_and_forth() {
             [managed.trim(), "--at", &red],
             "the object is managed by a controller",
         ),
-        (
-            ["--at", &red, "--dry-run"],
-            "'-n default' to restore that namespace",
-        ),
+        (["--at", &red, "--dry-run"], "specify what to restore"),
         (
             ["configmap/a", "--at", "soon"],
             "is not a revision or a time",

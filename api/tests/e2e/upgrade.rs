@@ -17,7 +17,7 @@ use crate::harness::wait;
 use crate::harness::writes::Writes;
 
 /// The highest format level of this program.
-const LEVEL: u64 = 10;
+const LEVEL: u64 = eventstore::MAX_SUPPORTED_VERSION as u64;
 /// Every 5 s the leader looks whether all can read the next level, and asks each for 2 s at the most.
 const LOOK: Duration = Duration::from_secs(8);
 

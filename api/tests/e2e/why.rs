@@ -81,6 +81,8 @@ fn check_scores(cluster: &Cluster) -> u64 {
     );
     let diagnosis = answer.as_object_mut().unwrap().remove("diagnosis");
     assert!(diagnosis.is_some_and(|found| found["causes"].is_array()));
+    let namespace = answer.as_object_mut().unwrap().remove("namespace");
+    assert_eq!(namespace, Some(json!("default")));
     let released = cluster
         .api(1)
         .get("/reckon/v1/why?resource=pods&name=bound");
