@@ -49,14 +49,14 @@ fn a_mirror_of_0_5_opens_and_goes_on_recording() {
 }
 
 #[test]
-#[ignore = "system"]
-fn a_mirror_of_0_4_opens_and_goes_on_recording() {
+#[ignore = "long"]
+fn full_a_mirror_of_0_4_opens_and_goes_on_recording() {
     run("released_mirror.py", &["e1447dfc"], &[]);
 }
 
 #[test]
-#[ignore = "system"]
-fn a_mirror_of_0_3_opens_and_goes_on_recording() {
+#[ignore = "long"]
+fn full_a_mirror_of_0_3_opens_and_goes_on_recording() {
     run("released_mirror.py", &["ba7ad3fa"], &[]);
 }
 

@@ -71,8 +71,8 @@ fn an_archive_of_0_5_is_recovered_and_continued() {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_archive_of_0_4_is_recovered_and_continued() {
+#[ignore = "long"]
+fn full_an_archive_of_0_4_is_recovered_and_continued() {
     passes("compatibility/released_archive.py", &[reckon(), "e1447dfc"]);
 }
 

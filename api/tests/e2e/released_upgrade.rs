@@ -72,20 +72,20 @@ fn every_field_of_the_own_api_is_as_in_0_5() {
 }
 
 #[test]
-#[ignore = "system"]
-fn every_field_of_the_own_api_is_as_in_0_4() {
+#[ignore = "long"]
+fn full_every_field_of_the_own_api_is_as_in_0_4() {
     passes("own_api/check.py", &["0.4", reckon()]);
 }
 
 #[test]
-#[ignore = "system"]
-fn every_field_of_the_own_api_is_as_in_0_3() {
+#[ignore = "long"]
+fn full_every_field_of_the_own_api_is_as_in_0_3() {
     passes("own_api/check.py", &["0.3", reckon()]);
 }
 
 #[test]
-#[ignore = "system"]
-fn every_field_of_the_own_api_is_as_in_0_2() {
+#[ignore = "long"]
+fn full_every_field_of_the_own_api_is_as_in_0_2() {
     passes("own_api/check.py", &["0.2", reckon()]);
 }
 
