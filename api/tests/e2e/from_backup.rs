@@ -4,6 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::fork::Fork;
 use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 
 fn one_server(flags: &[&str]) -> Cluster {
@@ -308,6 +309,10 @@ fn commands_read_on_into_the_backup_of_an_ancestor() {
             &["its ancestor"],
         ),
         (
+            format!("replay --since 1 --until {red}"),
+            &["its ancestor", "equal"],
+        ),
+        (
             format!("restore cm/settings -n default --at {red}"),
             &["its ancestor"],
         ),
@@ -324,5 +329,15 @@ fn commands_read_on_into_the_backup_of_an_ancestor() {
         new.kubectl(&["get", "cm/settings", "-o=jsonpath={.data.colour}"]),
         "red"
     );
+
+    let fork = Fork::start(
+        &new,
+        &["--backup", &url, "--at", &red, "--recovery-key-file", &key],
+    );
+    assert_eq!(
+        fork.kubectl(&["get", "cm/settings", "-o=jsonpath={.data.colour}"]),
+        "red"
+    );
+    drop(fork);
     new.stop();
 }

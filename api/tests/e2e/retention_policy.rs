@@ -6,7 +6,8 @@ use http::Method;
 use serde_json::json;
 
 use crate::disk_full::small_cluster::noise;
-use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, Options, free_ports, reckon, run, said_by};
+use crate::harness::process::Process;
 use crate::harness::wait;
 
 fn one_server(flags: &[&str]) -> Cluster {
@@ -153,6 +154,19 @@ fn a_retention_without_a_unit_stops_the_start() {
     assert!(!folder.path().join("data").exists());
 }
 
+/// Writes 4 MB of versions of the ConfigMap `cache`.
+fn flood(cluster: &Cluster) {
+    for _ in 0..40 {
+        let patch = json!({"data": {"state": noise(100_000)}}).to_string();
+        let path = "/api/v1/namespaces/default/configmaps/cache";
+        let kind = "application/merge-patch+json";
+        let answer = cluster
+            .api(1)
+            .send(Method::PATCH, path, kind, patch.into(), 10);
+        assert_eq!(answer.unwrap().code, 200);
+    }
+}
+
 #[test]
 #[ignore = "system"]
 fn the_commands_show_what_is_left_of_a_flooded_resource() {
@@ -163,15 +177,7 @@ fn the_commands_show_what_is_left_of_a_flooded_resource() {
         "cache",
         "-o=jsonpath={.metadata.resourceVersion}",
     ]);
-    for _ in 0..40 {
-        let patch = json!({"data": {"state": noise(100_000)}}).to_string();
-        let path = "/api/v1/namespaces/default/configmaps/cache";
-        let kind = "application/merge-patch+json";
-        let answer = cluster
-            .api(1)
-            .send(Method::PATCH, path, kind, patch.into(), 10);
-        assert_eq!(answer.unwrap().code, 200);
-    }
+    flood(&cluster);
     cluster.reckon_json(&["retention", "set", "--max-size", "2Mi"]);
     wait::until("the resource's horizon to move", 60, || {
         let status = cluster.status();
@@ -201,4 +207,41 @@ fn the_commands_show_what_is_left_of_a_flooded_resource() {
         &[],
     );
     cluster.stop();
+}
+
+#[test]
+#[ignore = "system"]
+fn a_flood_of_a_mirrors_source_leaves_the_other_history() {
+    let mut source = one_server(&[]);
+    let directory = source.path("mirror");
+    let mut command = Command::new(reckon());
+    command.env("KUBECONFIG", source.kubeconfig());
+    command.args(["mirror", "--listen", &format!("127.0.0.1:{}", free_ports())]);
+    command.arg("--data-dir").arg(&directory);
+    let mut mirror = Process::spawn(command, source.path("mirror.log"));
+    mirror.wait_until_ready();
+    let mirror_says = |line: &str, expected: &str| {
+        wait::until(line, 60, || {
+            let mut command = Command::new(reckon());
+            command.env("KUBECONFIG", directory.join("admin.kubeconfig"));
+            let said = said_by(&run(command.args(line.split(' ')), ""));
+            said.contains(expected).then_some(()).ok_or(said)
+        });
+    };
+
+    let grant = "create clusterrolebinding backdoor --clusterrole cluster-admin --user contractor";
+    source.kubectl(&Vec::from_iter(grant.split(' ')));
+    source.kubectl(&["delete", "clusterrolebinding", "backdoor"]);
+    mirror_says("history clusterrolebinding/backdoor", "deleted");
+    source.kubectl(&["create", "configmap", "cache"]);
+    flood(&source);
+    mirror_says("retention set --max-size 2Mi", "Recorded at revision");
+
+    mirror_says("history cm/cache", "created (contents pruned)");
+    mirror_says(
+        "history clusterrolebinding/backdoor",
+        "cluster-admin for User/contractor",
+    );
+    drop(mirror);
+    source.stop();
 }
