@@ -310,7 +310,7 @@ fn commands_read_on_into_the_backup_of_an_ancestor() {
         ),
         (
             format!("replay --since 1 --until {red}"),
-            &["its ancestor", "equal"],
+            &["Replayed revisions 1 to", "different:      0"],
         ),
         (
             format!("restore cm/settings -n default --at {red}"),
