@@ -30,6 +30,7 @@ pub mod resources;
 pub mod scheduler_config;
 pub mod selector;
 pub mod simulated_pod;
+pub mod time_zone;
 pub mod toleration;
 pub mod write;
 

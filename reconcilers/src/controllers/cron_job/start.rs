@@ -11,6 +11,7 @@ use eventstore::{Digest, Intent, Key, Time};
 use serde_json::json;
 use types::cron::Schedule;
 use types::events::Severity;
+use types::time_zone::Zone;
 
 /// With more missed times than this, the CronJob gets a warning.
 const MAX_MISSED: usize = 100;
@@ -70,7 +71,7 @@ fn timetable(plan: &Plan) -> Result<Timetable, (&'static str, String)> {
     let (schedule, zone) = (&plan.spec.schedule, plan.spec.time_zone.as_deref());
     let zone = zone.unwrap_or("UTC");
     Ok(Timetable {
-        zone: zone.parse().map_err(|_| {
+        zone: Zone::named(zone).ok_or_else(|| {
             let why = format!(
                 "invalid timeZone: {}: unknown time zone {zone}",
                 go_quote(zone)

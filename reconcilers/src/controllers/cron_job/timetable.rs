@@ -3,17 +3,17 @@
 //! As in Kubernetes, a time that daylight saving skips does not fire, and a time that it repeats fires twice. A search visits days, from
 //! the present outwards, so its cost does not depend on how long ago the last start was.
 
-use chrono::{DateTime, Datelike, NaiveDate, SecondsFormat, TimeZone};
-use chrono_tz::Tz;
+use chrono::{DateTime, Datelike, FixedOffset, NaiveDate, SecondsFormat};
 use eventstore::Time;
 use types::cron::{Calendar, Schedule};
+use types::time_zone::Zone;
 
 /// How many days a search visits. The rarest schedule, 29 February, fires at least every eight years.
 const MAX_DAYS: usize = 9 * 366;
 
 pub struct Timetable {
     pub schedule: Schedule,
-    pub zone: Tz,
+    pub zone: Zone,
 }
 
 impl Timetable {
@@ -59,9 +59,10 @@ impl Timetable {
         self.local(time).to_rfc3339_opts(SecondsFormat::Secs, true)
     }
 
-    fn local(&self, time: Time) -> DateTime<Tz> {
+    fn local(&self, time: Time) -> DateTime<FixedOffset> {
         let utc = DateTime::from_timestamp(time.s(), 0).unwrap_or_default();
-        utc.with_timezone(&self.zone)
+        let offset = FixedOffset::east_opt(self.zone.offset_s(time.s()));
+        offset.map_or(utc.fixed_offset(), |offset| utc.with_timezone(&offset))
     }
 
     fn date(&self, time: Time) -> NaiveDate {
@@ -77,12 +78,10 @@ impl Timetable {
         let mut times: Vec<Time> = (0..24 * 60)
             .filter(|minute| calendar.includes_time(minute / 60, minute % 60))
             .filter_map(|minute| date.and_hms_opt(minute / 60, minute % 60, 0))
-            .map(|local| self.zone.from_local_datetime(&local))
-            .flat_map(|found| [found.earliest(), found.latest()])
-            .filter_map(|time| Some(Time::from_s(time?.timestamp())))
+            .flat_map(|local| self.zone.times_of(local.and_utc().timestamp()))
+            .map(Time::from_s)
             .collect();
         times.sort_unstable();
-        times.dedup();
         times
     }
 }

@@ -1,12 +1,12 @@
 //! The sync windows of an AppProject.
 
 use chrono::{DateTime, Datelike, Timelike};
-use chrono_tz::Tz;
 use encoding::duration::{self, SECOND, Units};
 use eventstore::Time;
 use serde_json::Value;
 use types::cron::Schedule;
 use types::json::{items, text};
+use types::time_zone::Zone;
 
 use crate::manager::Manager;
 
@@ -83,14 +83,14 @@ fn is_open(window: &Value, now: Time) -> Option<bool> {
         return None;
     };
     let seconds = duration::signed(text(&window["duration"]), Units::Go).ok()? / SECOND;
-    let zone = text(&window["timeZone"]).parse().unwrap_or(Tz::UTC);
+    let zone = Zone::named(text(&window["timeZone"])).unwrap_or(Zone::UTC);
 
     let this_minute = now.s() - now.s().rem_euclid(60);
     let starts = (0..MAX_MINUTES).map(|back| this_minute - 60 * back);
     let mut starts = starts.take_while(|start| now.s() - start < seconds);
     Some(starts.any(|start| {
-        let utc = DateTime::from_timestamp(start, 0).unwrap_or_default();
-        let local = utc.with_timezone(&zone);
+        let local_s = start + i64::from(zone.offset_s(start));
+        let local = DateTime::from_timestamp(local_s, 0).unwrap_or_default();
         let weekday = local.weekday().num_days_from_sunday();
         calendar.includes_time(local.hour(), local.minute())
             && calendar.includes_day(local.month(), local.day(), weekday)

@@ -68,6 +68,7 @@ fn time() {
         timestamp(60) - timestamp(0) == duration('1m') && int(timestamp(60)) == 60 && string(timestamp(10)) == '1970-01-01T00:00:10Z'
         [timestamp('2024-03-01T23:04:05.006Z')].all(t, [t.getFullYear(), t.getMonth(), t.getDate(), t.getDayOfMonth(), t.getDayOfYear(), t.getDayOfWeek(), t.getMilliseconds()] == [2024, 2, 1, 0, 60, 5, 6])
         timestamp(0).getHours('Asia/Tokyo') == 9 && timestamp(0).getMinutes('-00:20') == 40
+        timestamp('2027-01-15T19:00:00Z').getHours('America/Vancouver') == 12
         timestamp(0).getHours('Mars') == 0 !! unknown time zone Mars
         timestamp('9999-12-31T23:59:59Z') + duration('1s') > timestamp(0) !! timestamp overflow
         duration('1' + 'd') > duration('0') !! type conversion error

@@ -5,7 +5,7 @@ use crate::error::{Error, failed};
 use crate::time::{HOUR, SECOND};
 use crate::value::{Outcome, Value};
 use chrono::{DateTime, Datelike, NaiveDateTime, TimeDelta, Timelike, Utc};
-use chrono_tz::Tz;
+use types::time_zone::Zone;
 
 pub(super) const SIGNATURES: &[&str] = &[
     "getFullYear getMonth getDayOfYear getDayOfMonth getDate getDayOfWeek(self timestamp) -> int",
@@ -33,7 +33,10 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
 
 fn local(time: &DateTime<Utc>, zone: &str) -> Option<NaiveDateTime> {
     let Some((hours, minutes)) = zone.split_once(':') else {
-        return Some(time.with_timezone(&zone.parse::<Tz>().ok()?).naive_local());
+        let offset_s = Zone::named(zone)?.offset_s(time.timestamp());
+        return time
+            .naive_utc()
+            .checked_add_signed(TimeDelta::seconds(offset_s.into()));
     };
     let sign = if zone.starts_with('-') { -1 } else { 1 };
     let (hours, minutes) = (hours.parse::<i8>().ok()?, minutes.parse::<u8>().ok()?);

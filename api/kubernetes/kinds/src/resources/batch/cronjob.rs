@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use types::cron::Schedule;
 use types::error::FieldError;
 use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
+use types::time_zone::Zone;
 
 pub static KIND: KindRow = KindRow {
     group: "batch",
@@ -182,14 +183,14 @@ fn validate_schedule(schedule: &str, found: &mut Findings) {
 }
 
 fn check_time_zone(zone: &str) -> Result<(), String> {
-    match zone.parse::<chrono_tz::Tz>() {
-        Ok(_) => Ok(()),
-        Err(_) if zone.is_empty() => Err("timeZone must be nil or non-empty string".into()),
-        Err(_) if zone.eq_ignore_ascii_case("Local") => Err(
+    match Zone::named(zone) {
+        Some(_) => Ok(()),
+        None if zone.is_empty() => Err("timeZone must be nil or non-empty string".into()),
+        None if zone.eq_ignore_ascii_case("Local") => Err(
             "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
                 .into(),
         ),
-        Err(_) => Err(format!("unknown time zone {zone}")),
+        None => Err(format!("unknown time zone {zone}")),
     }
 }
 
