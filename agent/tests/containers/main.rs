@@ -36,6 +36,8 @@ struct Running {
 
 impl Running {
     fn start(dir: &Path, server: &Server) -> Self {
+        prerequisites::require_isolation();
+
         let (stop, stopped) = oneshot::channel();
         #[allow(clippy::disallowed_methods)] // The shell's own wall clock: what main.rs passes too.
         let wall_clock = Arc::new(|| Timestamp::from(std::time::SystemTime::now()));

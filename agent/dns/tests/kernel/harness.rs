@@ -42,6 +42,8 @@ impl Dns {
         cluster: Option<Cluster>,
         config: ServerConfig,
     ) -> Self {
+        prerequisites::require_isolation();
+
         let dir = tempfile::tempdir().unwrap();
         let config = ServerConfig {
             domain: "cluster.local".into(),

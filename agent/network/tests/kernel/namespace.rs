@@ -19,6 +19,8 @@ pub struct Namespace(File);
 impl Namespace {
     /// With loopback up and no other link.
     pub fn new() -> Self {
+        prerequisites::require_isolation();
+
         let create = || {
             unshare(CloneFlags::CLONE_NEWNET).expect("these tests need root");
             File::open("/proc/thread-self/ns/net").unwrap()

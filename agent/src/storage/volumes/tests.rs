@@ -17,6 +17,8 @@ pub(super) struct MountRoot(tempfile::TempDir);
 
 impl MountRoot {
     pub fn new() -> Self {
+        prerequisites::require_isolation();
+
         MountRoot(tempfile::tempdir().unwrap())
     }
 
@@ -364,6 +366,8 @@ fn mount_options_follow_the_features_of_the_node() {
 #[test]
 #[ignore = "system"]
 fn cleaning_up_unmounts() {
+    prerequisites::require_isolation();
+
     let root = tempfile::tempdir().unwrap();
     let pod = pod(
         json!({"containers": [], "volumes": [{"name": "e", "emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}}]}),

@@ -378,6 +378,8 @@ pub fn said_by(output: &Output) -> String {
 
 /// Runs to its end with this input.
 pub fn run(command: &mut Command, input: &str) -> Output {
+    prerequisites::require_isolation();
+
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

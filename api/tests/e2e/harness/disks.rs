@@ -17,6 +17,8 @@ impl Disk {
     }
 
     pub fn in_memory_of(bytes: u64, at: PathBuf) -> Self {
+        prerequisites::require_isolation();
+
         fs::create_dir_all(&at).unwrap();
         let options = format!("size={bytes},mode=1777");
         run_on(&["mount", "-t", "tmpfs", "-o", &options, "tmpfs"], &at);

@@ -46,6 +46,8 @@ struct Daemon {
 impl Hosts {
     /// One host for each name, at 198.51.100.1, .2 and so on.
     pub fn new(names: &[&str]) -> Self {
+        prerequisites::require_isolation();
+
         let mut all = Self {
             _alone: alone(),
             hosts: Vec::new(),

@@ -29,6 +29,8 @@ pub struct Process {
 impl Process {
     /// Appends to the log.
     pub fn spawn(mut command: Command, log: PathBuf) -> Self {
+        prerequisites::require_isolation();
+
         let file = File::options()
             .create(true)
             .append(true)

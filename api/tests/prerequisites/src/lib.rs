@@ -8,8 +8,11 @@ use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+mod isolation;
 #[cfg(test)]
 mod tests;
+
+pub use isolation::require_isolation;
 
 /// Whether the user has waived this prerequisite. If so, the running test is recorded as skipped.
 #[must_use]
