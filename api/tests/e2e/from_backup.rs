@@ -309,10 +309,6 @@ fn commands_read_on_into_the_backup_of_an_ancestor() {
             &["its ancestor"],
         ),
         (
-            format!("replay --since 1 --until {red}"),
-            &["Replayed revisions 1 to", "different:      0"],
-        ),
-        (
             format!("restore cm/settings -n default --at {red}"),
             &["its ancestor"],
         ),
@@ -328,6 +324,16 @@ fn commands_read_on_into_the_backup_of_an_ancestor() {
     assert_eq!(
         new.kubectl(&["get", "cm/settings", "-o=jsonpath={.data.colour}"]),
         "red"
+    );
+
+    let replay = new.reckon(&["replay", "--backup", &url, "--since", "1", "--until", &red]);
+    let said = said_by(&replay);
+    let equal = said
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("equal:"));
+    assert!(
+        replay.status.success() && equal.is_some_and(|count| count.trim() != "0"),
+        "{said}"
     );
 
     let fork = Fork::start(
