@@ -5,26 +5,28 @@ use eventstore::{Actor, Cause, Command, Horizons, Intent};
 use replica::Draft;
 use replica::compaction::{advance_horizons, propose};
 use replica::config::{HistoryRetention, Retain};
-use seams::{Runtime, ThreadRuntime, Worker, WorkerError};
+use seams::{Runtime, Worker, WorkerError};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// It has no thread for removing, as long as it is told so.
-#[derive(Default)]
-struct Short(AtomicBool);
+/// The harness's workers, except that the one for pruning fails to start while `is_short` is set.
+struct Short {
+    is_short: AtomicBool,
+    workers: Arc<dyn Runtime>,
+}
 
 impl Runtime for Short {
     fn worker(&self, name: &str) -> Result<Box<dyn Worker>, WorkerError> {
-        if name == "prune" && self.0.load(Ordering::Relaxed) {
+        if name == "prune" && self.is_short.load(Ordering::Relaxed) {
             return Err(WorkerError::NotStarted {
                 name: name.to_owned(),
                 reason: "there are too many".to_owned(),
             });
         }
-        ThreadRuntime.worker(name)
+        self.workers.worker(name)
     }
 }
 
@@ -54,11 +56,14 @@ async fn until(what: &str, mut there: impl AsyncFnMut() -> bool) {
 async fn removing_is_tried_again_and_told_meanwhile() {
     const FAILURES: &str = "reckon_history_prune_failures_total ";
     const EVENTS: &str = "reckon_history_pruned_events_total ";
-    let short = Arc::new(Short::default());
-    short.0.store(true, Ordering::Relaxed);
+    let setup = Setup::default();
+    let short = Arc::new(Short {
+        is_short: AtomicBool::new(true),
+        workers: setup.runtime.clone(),
+    });
     let server = server_with(Setup {
         runtime: short.clone(),
-        ..Setup::default()
+        ..setup
     })
     .await;
     for number in 0..10 {
@@ -84,7 +89,7 @@ async fn removing_is_tried_again_and_told_meanwhile() {
     );
     assert_eq!(metric(&server, EVENTS).await, 0.0);
 
-    short.0.store(false, Ordering::Relaxed);
+    short.is_short.store(false, Ordering::Relaxed);
     until("what is past to go", async || {
         metric(&server, EVENTS).await > 10.0
     })
