@@ -15,10 +15,11 @@ import tempfile
 import time
 from pathlib import Path
 
+from lab.failure import Failure
+from lab.machines import require_isolation
 from life import drill, machine
 from life.cluster import Cluster
 from life.steps import NEW_CA, OTHERS, STARTS, STEPS
-from outages.machines import Failure, shell
 
 
 def draw(order: str, choices: random.Random) -> list[str]:
@@ -59,8 +60,7 @@ def main() -> str | None:
     arguments = parser.parse_args()
     if unknown := {name for order in arguments.orders if not order.isdigit() for name in order.split("+")} - set(STEPS):
         parser.error(f"unknown steps: {', '.join(unknown)}")
-    if "nowhere" not in shell("ip link"):
-        parser.error("run this under .ci/isolated --root")
+    require_isolation()
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     # Servers that other work keeps from running would hold elections in the middle of the manual's commands.
     with contextlib.suppress(PermissionError):

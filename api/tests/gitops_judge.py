@@ -22,10 +22,12 @@ from pathlib import Path
 
 from gitops.argo import Argo
 from gitops.cases import FIXED_CASES
-from gitops.cluster import Cluster, Failure, MirroredKubernetes, run
+from gitops.cluster import Cluster, MirroredKubernetes
 from gitops.judge import Case, Verdict
 from gitops.plan import MIRROR, NAMES, ImpossiblePlan, Plan, draw
 from gitops.scene import Scene
+from lab.failure import Failure
+from lab.machines import require_isolation
 
 DRAWN_CASES = 30
 # Of each 30 drawn cases, this many may lack the right lead or the repair.
@@ -154,8 +156,7 @@ def main() -> str | None:
         parser.error(str(error))
     if options.no_repair and not options.keep:
         parser.error("--no-repair needs --keep")
-    if run("ip link show nowhere", Path.cwd()).code != 0:
-        parser.error("run this under .ci/isolated")
+    require_isolation()
 
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     folder = Path(tempfile.mkdtemp(prefix="gitops"))

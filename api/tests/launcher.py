@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Starts and stops the clusters of every test script and benchmark script. Python imports it; shell and TypeScript call it:
+"""Starts and stops clusters and processes for shell and TypeScript, with lab/:
 
   launcher.py run RECKON COMMAND…    runs COMMAND with the $KUBECONFIG of a fresh `reckon up`, and then deletes that cluster.
                                      RECKON_UP has its flags (default: one server, no agent). RECKON_LOGS may name a folder for its logs.
@@ -9,91 +9,19 @@
 `reckon up`, `mirror` and `fork` are awaited until they are ready. `--api-port=free` stands for ports that no other test has.
 """
 
-import base64
 import contextlib
 import fcntl
 import os
-import re
 import shutil
 import signal
-import socket
-import ssl
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
 from pathlib import Path
 
-START_LIMIT_S = 300
-# An agent may take a minute to stop its pods.
-STOP_LIMIT_S = 100
-FREE_PORT = "--api-port=free"
-PRINT_READY = {"up", "mirror", "fork"}
-
-
-class LaunchError(Exception):
-    """A failure whose message has the end of the log."""
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
-@contextlib.contextmanager
-def free_ports() -> Iterator[int]:
-    """The first of ten ports, reserved as in `free_ports` of the Rust harness."""
-    for first in range(20_000, 26_000, 10):
-        with socket.socket(socket.AF_UNIX) as reservation:
-            try:
-                reservation.bind(f"\0reckon-test-ports-{first}")
-            except OSError:
-                continue
-            if not any(map(is_listening, range(first, first + 10))):
-                yield first
-                return
-    raise LaunchError("no port is free")
-
-
-@contextlib.contextmanager
-def running(log: Path, *command: str, wait: bool = True, stop_with: int = signal.SIGTERM) -> Iterator[subprocess.Popen[bytes]]:
-    """Runs a process for the duration of the block, and appends its output to the log."""
-    with free_ports() if FREE_PORT in command else contextlib.nullcontext() as port, log.open("ab") as output:
-        words = [f"--api-port={port}" if word == FREE_PORT else word for word in command]
-        offset, deadline = output.tell(), time.monotonic() + START_LIMIT_S
-        process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
-        try:
-            while wait and PRINT_READY.intersection(words[1:2]) and not re.search(rb"(?m)^ready: ", log.read_bytes()[offset:]):
-                if process.poll() is not None or time.monotonic() > deadline:
-                    raise LaunchError(f"{' '.join(words)} did not get ready:\n{log.read_text(errors='replace')[-4000:]}")
-                time.sleep(0.05)
-            yield process
-        finally:
-            process.send_signal(stop_with)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(STOP_LIMIT_S)
-            process.kill()
-            process.wait()
-
-
-@contextlib.contextmanager
-def up(program: str, folder: Path, *flags: str) -> Iterator[Path]:
-    """Runs `reckon up` on a data directory, and gives its kubeconfig."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with running(folder / "up.log", program, "up", f"--data-dir={folder}", *flags):
-        yield folder / "admin.kubeconfig"
-
-
-def client_tls(kubeconfig: Path) -> ssl.SSLContext:
-    """For a kubeconfig with one embedded client certificate."""
-    pem = {name: base64.b64decode(data).decode() for name, data in re.findall(r"([a-z-]+)-data: (\S+)", kubeconfig.read_text())}
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.load_verify_locations(cadata=pem["certificate-authority"])
-    with tempfile.NamedTemporaryFile("w") as file:
-        print(pem["client-certificate"] + pem["client-key"], file=file, flush=True)
-        tls.load_cert_chain(file.name)
-    return tls
+from lab.clusters import up
+from lab.processes import FREE_PORT, STOP_LIMIT_S, LaunchError, running
+from lab.waiting import holds_within
 
 
 def run(program: str, command: list[str]) -> int:
@@ -140,12 +68,10 @@ def try_lock(descriptor: int) -> bool:
 def stop(name: str, signal_name: str = "TERM") -> int:
     with open(f"{name}.exit") as code:
         for number in [signal.Signals[f"SIG{signal_name}"], signal.SIGKILL]:
-            deadline = time.monotonic() + STOP_LIMIT_S
             if not try_lock(code.fileno()):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(int(Path(f"{name}.pid").read_text()), number)
-            while not try_lock(code.fileno()) and time.monotonic() < deadline:
-                time.sleep(0.02)
+            holds_within(STOP_LIMIT_S, lambda: try_lock(code.fileno()), pause_s=0.02)
         return 0 if code.read() == "0" else 1
 
 

@@ -10,6 +10,9 @@ import tempfile
 import time
 from pathlib import Path
 
+from lab.failure import Failure
+from lab.machines import require_isolation
+
 # Each import adds its cases to the table.
 from nodes import (  # noqa: F401
     firewall,
@@ -25,7 +28,6 @@ from nodes import (  # noqa: F401
 from nodes.case import CASES, Case
 from nodes.cluster import SmallCluster
 from outages import application
-from outages.machines import Failure, shell
 
 
 def run(program: Path, folder: Path, case: Case) -> None:
@@ -45,8 +47,7 @@ def main() -> str | None:
     parser.add_argument("reckon", type=Path)
     parser.add_argument("case", choices=CASES, metavar="case")
     arguments = parser.parse_args()
-    if "nowhere" not in shell("ip link"):
-        parser.error("run this under .ci/isolated --root")
+    require_isolation()
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
 
     begin = time.monotonic()

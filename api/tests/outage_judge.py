@@ -19,9 +19,13 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.failure import Failure
+from lab.machines import require_isolation
+from lab.processes import shell
+from lab.waiting import until
 from outages import application, circumstances, database_operator, operations
 from outages.cluster import Cluster
-from outages.machines import Failure, Node, shell, until
+from outages.machines import Node
 from outages.operations import OPERATIONS, Target
 from outages.record import Allowance, Record, describe, failures, undeclared
 from outages.rounds import NAMES, ImpossibleRound, Round, draw
@@ -219,8 +223,7 @@ def main() -> str | None:
         rounds = [draw(word) for word in arguments.rounds or [*OPERATIONS, *map(str, random.sample(range(10**6), 40))]]
     except ImpossibleRound as error:
         parser.error(str(error))
-    if "nowhere" not in shell("ip link"):
-        parser.error("run this under .ci/isolated --root")
+    require_isolation()
 
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     # A client that other work keeps from running would count as stalled.

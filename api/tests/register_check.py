@@ -16,7 +16,8 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from outages.machines import Failure, shell
+from lab.failure import Failure
+from lab.machines import require_isolation
 from registers import checker, fault_run, faults, final_checks, kill_loop
 from registers.cluster import Cluster
 from registers.record import Record, Write
@@ -90,8 +91,7 @@ def parse_options() -> Options:
 
     if arguments.kill_loop and (arguments.fault or arguments.upgrade_from):
         parser.error("--kill-loop cannot be combined with --fault or --upgrade-from")
-    if "nowhere" not in shell("ip link"):
-        parser.error("run this under .ci/isolated --root")
+    require_isolation()
 
     return Options(
         program=arguments.reckon,

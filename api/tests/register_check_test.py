@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from outages.machines import Failure
+from lab.failure import Failure
 from registers import damage, fault_run, faults, final_checks, kill_loop
 from registers.checker import Anomaly, Verdict, check
 from registers.cluster import Cluster

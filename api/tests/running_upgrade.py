@@ -19,9 +19,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.failure import Failure
+from lab.machines import require_isolation
+from lab.processes import shell
+from lab.waiting import until
 from outages import application
 from outages.cluster import Cluster
-from outages.machines import Failure, Node, Server, shell, until
+from outages.machines import Node, Server
 from outages.operations import OPERATIONS, crash_worker, without_servers
 from outages.record import Allowance, Record, describe, undeclared
 
@@ -204,8 +208,7 @@ def main() -> str | None:
     parser.add_argument("reckon", type=Path)
     parser.add_argument("released", type=Path, help="the program of release 0.5 or later")
     arguments = parser.parse_args()
-    if "nowhere" not in shell("ip link"):
-        parser.error("run this under .ci/isolated --root")
+    require_isolation()
 
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     # A client that other work keeps from running would count as stalled.

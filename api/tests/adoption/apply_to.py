@@ -5,8 +5,11 @@ import json
 import sys
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab import clusters
+from lab.api import Json
 from mirror import revision, shows
-from peer import Json, Peer, launcher, start
+from peer import Peer, start
 
 APPLY = "--apply-to admin.kubeconfig"
 SHOP = "/api/v1/namespaces/shop"
@@ -97,7 +100,7 @@ def only_the_recorded_values_of_the_mirrored_cluster_are_changed(peer: Peer) -> 
     peer.source.run("kubectl create configmap price; kubectl label configmap price euro=0; kubectl create configmap new")
     labelled, created = revision(peer, "configmap/price", '.change == "updated"'), revision(peer, "configmap/new", "true")
     Path("other").mkdir()
-    with launcher.up("reckon", Path("other").resolve(), "--servers=1", "--agents=0") as other:
+    with clusters.up("reckon", Path("other").resolve(), "--servers=1", "--agents=0") as other:
         shows(peer.mirror, f"reckon undo {labelled} --apply-to {other}", "is not the mirrored cluster", code=1)
         shows(peer.mirror, f"reckon restore -n default --at 0s --kubeconfig {other} {APPLY}", "needs a mirror", code=1)
     shows(peer.mirror, f"reckon undo {labelled} --apply-to $KUBECONFIG", "read-only mirror", code=1)

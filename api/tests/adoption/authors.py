@@ -8,8 +8,11 @@ import sys
 import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab.api import Api, Json
+from lab.waiting import until
 from mirror import ANN, MAPS, WRITES, now, revision, shows
-from peer import Api, Json, Peer, start, wait_until
+from peer import Peer, start
 
 CHART = Path(__file__).resolve().parents[3] / "packaging/chart"
 RULES: list[Json] = [{"level": "RequestResponse", "verbs": WRITES, "namespaces": ["default"]}, {"level": "Metadata", "verbs": WRITES}]
@@ -50,7 +53,7 @@ def the_webhook_names_concurrent_users(peer: Peer) -> None:
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(write, ["ann", "bob", "cat"]))
     search = f"configmaps --since {status['revision'] + 1}"
-    wait_until("all changes are recorded", lambda: len(changes(peer, search)) == 120)
+    until("all changes are recorded", lambda: len(changes(peer, search)) == 120)
     named = [it for it in changes(peer, search) if it["actor"]["name"]]
     for change in named:
         written = json.dumps(change["diff"]) if change["key"]["name"] == "shared" else change["key"]["name"]

@@ -7,10 +7,14 @@ import json
 import os
 import pathlib
 import signal
+import sys
 import threading
 import time
 
-from peer import Api, Json, start, wait_until
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from lab.api import Api, Json
+from lab.waiting import until
+from peer import start
 
 PODS = "/api/v1/namespaces/default/pods"
 WRITERS, PERIODS = 8, 5
@@ -29,8 +33,7 @@ def pod(number: int) -> Json:
 
 def watch(mirror: Api, delays: list[float]) -> None:
     version = mirror.get(f"{PODS}?limit=1")["metadata"]["resourceVersion"]
-    mirror.connection.request("GET", f"{PODS}?watch=true&timeoutSeconds=86400&resourceVersion={version}")
-    for line in mirror.connection.getresponse():
+    for line in mirror.connection.open("GET", f"{PODS}?watch=true&timeoutSeconds=86400&resourceVersion={version}"):
         delays.append(time.time() - float(json.loads(line)["object"]["status"]["message"]))
 
 
@@ -72,7 +75,7 @@ def main() -> None:
             memory = int(pathlib.Path(f"/proc/{peer.process.pid}/status").read_text().split("VmRSS:")[1].split()[0]) * 1024 // 10**6
             print(f"{len(new) / period:.0f} changes/s: p50 {new[len(new) // 2]:.2f} s, p99 {new[len(new) * 99 // 100]:.2f} s behind; {memory} MB", flush=True)
         list(writers)
-        wait_until("every change has arrived", lambda: len(delays) == total)
+        until("every change has arrived", lambda: len(delays) == total)
         # The first gap is the time of the first list.
         gaps = peer.gaps()[1:]
         print(f"{total} changes, {len(gaps)} gaps")

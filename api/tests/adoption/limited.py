@@ -13,8 +13,11 @@ import threading
 import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab.api import Api, Json
+from lab.failure import Failure
 from mirror import revision, shows
-from peer import Api, Json, Peer, start
+from peer import Peer, start
 
 TOOLS = {
     "client": "helm template client chart --set tag=$tag | kubectl -n shop apply -f -",
@@ -59,7 +62,7 @@ def start_proxy(scheme: str, port: int) -> str:
 def act_as_kubelet(api: Api) -> None:
     while True:
         time.sleep(0.3)
-        with contextlib.suppress(OSError, RuntimeError):
+        with contextlib.suppress(OSError, Failure):
             for pod in api.get("/api/v1/namespaces/shop/pods?fieldSelector=status.phase=Pending")["items"]:
                 image = pod["spec"]["containers"][0]["image"]
                 ready = image != "app:bad"
@@ -88,8 +91,8 @@ def prepare(peer: Peer) -> None:
     config["contexts"][0]["context"]["namespace"] = "shop"
     config["users"][0]["user"] = {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "./sign-in", "interactiveMode": "Never"}}
     Path("dev.kubeconfig").write_text(json.dumps(config))
-    os.environ.update(HTTPS_PROXY=start_proxy("http", peer.source.connection.port), no_proxy="", NO_PROXY="")
-    config["clusters"][0]["cluster"]["proxy-url"] = start_proxy("https", peer.source.connection.port)
+    os.environ.update(HTTPS_PROXY=start_proxy("http", peer.source.connection.https.port), no_proxy="", NO_PROXY="")
+    config["clusters"][0]["cluster"]["proxy-url"] = start_proxy("https", peer.source.connection.https.port)
     Path("proxy-url.kubeconfig").write_text(json.dumps(config))
     threading.Thread(target=act_as_kubelet, args=(Api(peer.source.kubeconfig),), daemon=True).start()
     for name, command in TOOLS.items():

@@ -15,7 +15,11 @@ import time
 import urllib.request
 from collections.abc import Iterator
 
-from peer import Api, Json, Peer, start, wait_until
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from lab.api import Api, Json
+from lab.failure import Failure
+from lab.waiting import until
+from peer import Peer, start
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 WIDGETS = "/apis/example.test/v1/namespaces/default/widgets"
@@ -37,10 +41,10 @@ def shows(api: Api, command: str, pattern: str, code: int = 0) -> None:
     def matches() -> bool:
         output = api.run(command, code)
         if not re.search(pattern, output, re.DOTALL):
-            raise RuntimeError(output)
+            raise Failure(output)
         return True
 
-    wait_until(f"'{command}' shows /{pattern}/", matches, 60)
+    until(f"'{command}' shows /{pattern}/", matches, 60)
 
 
 def lists(api: Api, prefix: str = "") -> Json:
@@ -52,7 +56,7 @@ def lists(api: Api, prefix: str = "") -> Json:
 
 def revision(peer: Peer, search: str, condition: str) -> str:
     command = f"reckon export {search} 2>/dev/null | jq -se 'map(select({condition}))[-1].revision'"
-    wait_until(f"the mirror has {condition}", lambda: peer.mirror.run(command))
+    until(f"the mirror has {condition}", lambda: peer.mirror.run(command))
     return peer.mirror.run(command).strip()
 
 
@@ -113,7 +117,7 @@ class Churn:
         method = self.random.choice(["POST", "POST", "PATCH", "PATCH", "DELETE"])
         metadata = {"name": name, "labels": {"n": str(self.random.random())}, "finalizers": self.random.choice([None, None, ["example.test/hold"]])}
         body = {"apiVersion": KINDS[path][0], "kind": KINDS[path][1], "metadata": metadata}
-        with contextlib.suppress(OSError, RuntimeError, http.client.HTTPException):
+        with contextlib.suppress(OSError, Failure, http.client.HTTPException):
             answer = api.send(method, path if method == "POST" else f"{path}/{name}", None if method == "DELETE" else body)
             if method != "DELETE" and "deletionTimestamp" not in answer["metadata"]:
                 self.versions.append(answer["metadata"]["resourceVersion"])
@@ -150,11 +154,11 @@ class Churn:
             before, moment, after, source = lists(self.peer.mirror), now(), lists(self.peer.mirror), lists(self.peer.source)
             for key in before | after | source:
                 if not before.get(key) == after.get(key) == source.get(key):
-                    raise RuntimeError(f"{after.get(key)} is not {source.get(key)}")
+                    raise Failure(f"{after.get(key)} is not {source.get(key)}")
             self.moments[moment] = source
             return True
 
-        wait_until("the mirror equals the source", is_equal, 30)
+        until("the mirror equals the source", is_equal, 30)
 
 
 def lists_equal_the_source_outside_the_gaps(peer: Peer, moments: int) -> None:
@@ -244,7 +248,7 @@ def main(program: str, form: str) -> None:
             kubectl create configmap deleted; kubectl create configmap replaced""")
         peer.start_mirror(*FLAGS)
         peer.source.run(f"kubectl create -f {WORKLOADS}")
-        wait_until("widgets are served", lambda: peer.source.send("POST", WIDGETS, {"apiVersion": "example.test/v1", "kind": "Widget", "metadata": {"name": "first"}}))
+        until("widgets are served", lambda: peer.source.send("POST", WIDGETS, {"apiVersion": "example.test/v1", "kind": "Widget", "metadata": {"name": "first"}}))
         shows(peer.mirror, "kubectl get widgets", "first")
         a_bad_rollout_is_found_and_undone(peer)
         a_guess_is_marked_and_nothing_is_written(peer)

@@ -12,8 +12,10 @@ import urllib.parse
 import uuid
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab import processes
+from lab.api import Api, Json
 from mirror import shows
-from peer import Api, Json, launcher
 
 POD = {"securityContext": {"seLinuxChangePolicy": "MountOption"}, "volumes": [{"name": "v", "emptyDir": {"mode": 448}}]}
 # By plural: the version, the kind, the namespace and the spec.
@@ -67,7 +69,7 @@ class Source(http.server.BaseHTTPRequestHandler):
 def main(program: str) -> None:
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Source)
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    with launcher.running(Path("log"), program, "mirror", "--kubeconfig=/dev/null", f"--server=http://127.0.0.1:{server.server_port}"):
+    with processes.running(Path("log"), program, "mirror", "--kubeconfig=/dev/null", f"--server=http://127.0.0.1:{server.server_port}"):
         mirror = Api(Path("reckon-mirror/admin.kubeconfig").resolve())
         shows(mirror, f"{program} status", "resource.k8s.io: its discovery failed")
         REPAIRED.set()

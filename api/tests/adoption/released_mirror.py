@@ -11,7 +11,10 @@ import signal
 import subprocess
 import sys
 
-from peer import Json, Peer, start, wait_until
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from lab.api import Json
+from lab.waiting import until
+from peer import Peer, start
 
 ARCHIVE = pathlib.Path(__file__).resolve().parents[1] / f"data/released/mirror/{sys.argv[2]}.tar.xz"
 WORKLOADS = pathlib.Path(__file__).resolve().with_name("workloads.yaml")
@@ -24,7 +27,7 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 
 def change(peer: Peer, user: str) -> None:
     peer.source.run(f"kubectl --as {user} --as-group system:masters annotate --overwrite configmap/settings by={user}")
-    wait_until(f"the mirror names {user}", lambda: f"admin as {user}" in peer.mirror.run("reckon history configmap/settings"))
+    until(f"the mirror names {user}", lambda: f"admin as {user}" in peer.mirror.run("reckon history configmap/settings"))
 
 
 def history(peer: Peer, until: int) -> list[list[object]]:
@@ -35,7 +38,7 @@ def history(peer: Peer, until: int) -> list[list[object]]:
 def record(peer: Peer) -> None:
     peer.source.run(f"kubectl create -f {WORKLOADS}; kubectl create configmap settings; kubectl create configmap deleted")
     widget = {"apiVersion": "example.test/v1", "kind": "Widget", "metadata": {"name": "first"}}
-    wait_until("widgets are served", lambda: peer.source.send("POST", "/apis/example.test/v1/namespaces/default/widgets", widget))
+    until("widgets are served", lambda: peer.source.send("POST", "/apis/example.test/v1/namespaces/default/widgets", widget))
     peer.source.run("kubectl create secret generic login --from-literal password=hunter2")
     past: Json = {}
     for user in ["ann", "bob"]:

@@ -10,9 +10,13 @@ import json
 import re
 import subprocess
 import sys
+from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab.api import Api, Json
+from lab.waiting import until
 from mirror import MAPS, WRITES, revision, shows
-from peer import Api, Json, Peer, start, wait_until
+from peer import Peer, start
 
 APPLICATIONS = "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications"
 SOURCE = {"repoURL": "https://ci:hunter2@git.example.com/shop.git", "path": "shop"}
@@ -26,7 +30,7 @@ def install(peer: Peer) -> None:
     spec = {"group": "argoproj.io", "scope": "Namespaced", "names": {"plural": "applications", "kind": "Application"}, "versions": [version]}
     peer.source.send("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {"metadata": {"name": "applications.argoproj.io"}, "spec": spec})
     peer.source.run("kubectl create namespace argocd")
-    wait_until("Applications are served", lambda: peer.source.get(APPLICATIONS))
+    until("Applications are served", lambda: peer.source.get(APPLICATIONS))
 
 
 def play_two_syncs(peer: Peer) -> None:
@@ -64,13 +68,13 @@ def changed_by(mirror: Api, commit: str) -> list[str]:
 
 def a_late_audit_record_takes_a_deletion_out_of_the_sync(peer: Peer) -> None:
     revision(peer, "configmap/by-hand --verb delete", "true")
-    wait_until("the sync is recorded", lambda: changed_by(peer.mirror, NEW)[:2] == ["changed", "pruned"], 30)
+    until("the sync is recorded", lambda: changed_by(peer.mirror, NEW)[:2] == ["changed", "pruned"], 30)
 
     peer.kill_mirror()
     peer.source.run("""grep -h '"resource":"configmaps"' audit*.log >late.log""")
     peer.process = peer.spawn("sh", "-c", "exec reckon mirror --kubeconfig admin.kubeconfig --audit-log - <late.log")
     shows(peer.mirror, "reckon history configmap/by-hand --verb delete", "admin by kubectl")
-    wait_until("the deletion has no link", lambda: changed_by(peer.mirror, NEW) == ["changed", "pruned"], 30)
+    until("the deletion has no link", lambda: changed_by(peer.mirror, NEW) == ["changed", "pruned"], 30)
     assert changed_by(peer.mirror, OLD[:7]) == NAMES
 
 

@@ -1,26 +1,27 @@
-"""Asks Reckon ($KUBECONFIG) and kube-apiserver the same access reviews: access_reviews.py PEER-KUBECONFIG KUBECTL
+"""Asks Reckon ($KUBECONFIG) and kube-apiserver the same access reviews: access_reviews.py PEER-KUBECONFIG
 
 Each default role is bound to a group of its own. RBAC only adds rights, so one refused review with many groups shows that each of them is
 refused. A question therefore takes one review for each role that allows it, and one for all the others.
 Every difference must be listed in access_reviews.txt, and every line there must be seen.
 """
 
-import base64
-import http.client
+import functools
 import itertools
 import json
 import os
 import re
-import ssl
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab import clusters
+from lab.https import Connection
+from lab.waiting import until
 
 Json = dict[str, Any]
 
@@ -33,25 +34,18 @@ THREADS = 16
 
 
 class Server:
-    def __init__(self, name: str, kubeconfig: str, kubectl: str) -> None:
-        view = [kubectl, "--kubeconfig", kubeconfig, "config", "view", "--minify", "--flatten", "-o", "json"]
-        config = json.loads(subprocess.check_output(view))
-        cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
-        self.name, self.host, self.local = name, cluster["server"].removeprefix("https://"), threading.local()
-        self.tls = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
-        self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        with tempfile.NamedTemporaryFile() as pem:
-            pem.write(b"\n".join(base64.b64decode(user[f"client-{part}-data"]) for part in ("certificate", "key")))
-            pem.flush()
-            self.tls.load_cert_chain(pem.name)
+    def __init__(self, name: str, kubeconfig: Path) -> None:
+        self.name = name
+        self.address = clusters.address(kubeconfig)
+        self.tls = clusters.client_tls(kubeconfig)
+        self.local = threading.local()
 
     def send(self, path: str, body: Json | None = None, method: str = "", accept: str = "*/*") -> Json:
         if not hasattr(self.local, "connection"):
-            self.local.connection = http.client.HTTPSConnection(self.host, context=self.tls, timeout=60)
-        headers = {"Content-Type": "application/json", "Accept": accept}
-        self.local.connection.request(method or ("POST" if body else "GET"), path, None if body is None else json.dumps(body).encode(), headers)
+            self.local.connection = Connection(self.address, self.tls, limit_s=60)
+        response = self.local.connection.open(method or ("POST" if body else "GET"), path, body, {"Accept": accept})
         # Of a watch, the first event.
-        answer: Json = json.JSONDecoder().raw_decode(self.local.connection.getresponse().read().decode())[0]
+        answer: Json = json.JSONDecoder().raw_decode(response.read().decode())[0]
         return answer
 
     def must(self, path: str, body: Json | None = None) -> Json:
@@ -196,15 +190,11 @@ def compare_errors(servers: list[Server]) -> Iterator[str]:
             yield f"answer {resource} {spec}: {own} / {peer}"
 
 
-def wait_for_aggregation(server: Server) -> None:
+def is_aggregated(server: Server) -> bool:
     """A controller copies the rules of `view` to `edit`, and from there to `admin`."""
-    for _ in range(120):
-        roles = server.objects(ROLE_LISTS)
-        rules = roles["admin"].get("rules") or []
-        if all(rule in rules for part in ("view", "edit", "admin") for rule in roles[f"system:aggregate-to-{part}"]["rules"]):
-            return
-        time.sleep(0.5)
-    sys.exit("the role admin was not aggregated within a minute")
+    roles = server.objects(ROLE_LISTS)
+    rules = roles["admin"].get("rules") or []
+    return all(rule in rules for part in ("view", "edit", "admin") for rule in roles[f"system:aggregate-to-{part}"]["rules"])
 
 
 def expected() -> set[str]:
@@ -215,9 +205,9 @@ def expected() -> set[str]:
 
 def main() -> None:
     started = time.monotonic()
-    servers = [Server("reckon", os.environ["KUBECONFIG"], sys.argv[2]), Server("kubernetes", sys.argv[1], sys.argv[2])]
+    servers = [Server("reckon", Path(os.environ["KUBECONFIG"])), Server("kubernetes", Path(sys.argv[1]))]
     for server in servers:
-        wait_for_aggregation(server)
+        until("the aggregation of the role admin", functools.partial(is_aggregated, server), 60)
     resources = servers[0].resources() & servers[1].resources()
     own, peer = (server.objects(ROLE_LISTS) for server in servers)
     roles = own.keys() & peer.keys()

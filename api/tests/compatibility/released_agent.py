@@ -13,12 +13,14 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
+from lab import clusters
+from lab.failure import require
+from lab.machines import require_isolation
+from lab.waiting import until
 
 PROGRAM = os.path.abspath(sys.argv[1])
 FIXTURE = Path(__file__).resolve().parents[1] / f"data/released/agent/{sys.argv[2]}.tar.xz"
@@ -44,18 +46,24 @@ spec:
 
 def kubectl(*words: str, stdin: str = "") -> str:
     """Repeats the command until it succeeds."""
-    deadline = time.monotonic() + LIMIT_S
-    while (done := subprocess.run(["kubectl", *words], input=stdin, capture_output=True, text=True, check=False)).returncode:
-        assert time.monotonic() < deadline, f"{words}: {done.stderr}"
-        time.sleep(0.5)
-    return done.stdout
+    output = ""
+
+    def succeeds() -> bool:
+        nonlocal output
+        done = subprocess.run(["kubectl", *words], input=stdin, capture_output=True, text=True, check=False)
+        require(done.returncode == 0, done.stderr)
+        output = done.stdout
+        return True
+
+    until(f"kubectl {' '.join(words)}", succeeds, LIMIT_S)
+    return output
 
 
 @contextlib.contextmanager
 def cluster() -> Iterator[None]:
     os.makedirs("cluster/images")
     subprocess.run([PROGRAM, "demo-image", "web:1", "--to=cluster/images"], check=True)
-    with launcher.up(PROGRAM, Path("cluster").absolute(), "--servers=1", "--agents=1", "--api-port=27443") as kubeconfig:
+    with clusters.up(PROGRAM, Path("cluster").absolute(), "--servers=1", "--agents=1", "--api-port=27443") as kubeconfig:
         os.environ["KUBECONFIG"] = str(kubeconfig)
         yield
 
@@ -107,5 +115,6 @@ def check() -> None:
 
 
 if __name__ == "__main__":
+    require_isolation()
     with tempfile.TemporaryDirectory() as work, contextlib.chdir(work):
         (record if sys.argv[3:] == ["--record"] else check)()

@@ -12,13 +12,14 @@ import subprocess
 import sys
 import tarfile
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
+from lab import clusters
+from lab.failure import require
+from lab.waiting import until
 
 PROGRAM = os.path.abspath(sys.argv[1])
 FIXTURE = Path(__file__).resolve().parents[1] / f"data/released/archive/{sys.argv[2]}.tar.xz"
@@ -40,7 +41,7 @@ def get(path: str) -> Any:
 
 @contextlib.contextmanager
 def cluster(folder: str, *flags: str) -> Iterator[None]:
-    with launcher.up(PROGRAM, Path(folder).absolute(), "--agents=0", "--api-port=27443", "--no-restart", *flags) as kubeconfig:
+    with clusters.up(PROGRAM, Path(folder).absolute(), "--agents=0", "--api-port=27443", "--no-restart", *flags) as kubeconfig:
         os.environ["KUBECONFIG"] = str(kubeconfig)
         yield
 
@@ -50,15 +51,14 @@ def write_and_archive(name: str) -> dict[str, Any]:
     run(f"kubectl create deployment {name} --image=none")
     run(f"kubectl create secret generic {name} --from-literal=password={name}")
     revision = int(run(f"kubectl create configmap {name} --output=jsonpath={{.metadata.resourceVersion}}"))
-    deadline = time.monotonic() + PROOF_LIMIT_S
-    while not is_proved(recovery := json.loads(run("reckon status --output=json"))["recovery"], revision):
-        assert time.monotonic() < deadline, f"revision {revision} is not recoverable: {recovery}"
-        time.sleep(1)
+    until(f"revision {revision} to be recoverable", lambda: is_proved(revision), PROOF_LIMIT_S)
     return {f"/at/{revision}/{path}": get(f"/at/{revision}/{path}")["items"] for path in LISTS}
 
 
-def is_proved(recovery: Any, revision: int) -> bool:
-    return bool(recovery and recovery["recoverable"] and recovery["revision"] >= revision)
+def is_proved(revision: int) -> bool:
+    recovery = json.loads(run("reckon status --output=json"))["recovery"]
+    require(recovery and recovery["recoverable"] and recovery["revision"] >= revision, f"the status has {recovery}")
+    return True
 
 
 def record(archive: str) -> None:

@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
+from lab import processes
 
 PROGRAM = os.path.abspath(sys.argv[1])
 RELEASED = os.path.abspath(sys.argv[2])
@@ -44,7 +44,7 @@ def wait_for(line: str, *texts: str) -> None:
 
 def server(program: str, name: str, address: str, *flags: str) -> contextlib.AbstractContextManager[object]:
     common = [f"--name={name}", f"--data-dir={name}", f"--listen={address}", f"--advertise={address}", f"--archive=file://{Path.cwd()}/archive"]
-    return launcher.running(Path(f"{name}.log"), program, "server", *common, *flags)
+    return processes.running(Path(f"{name}.log"), program, "server", *common, *flags)
 
 
 def wait_until_archived(program: str, name: str) -> None:

@@ -1,4 +1,4 @@
-"""Sends Reckon ($KUBECONFIG) and kube-apiserver the same bad requests: validation.py PEER-KUBECONFIG KUBECTL
+"""Sends Reckon ($KUBECONFIG) and kube-apiserver the same bad requests: validation.py PEER-KUBECONFIG
 
 Each request is a valid object with one value spoiled, or a deletion with odd options. The status codes and the causes must be equal.
 """
@@ -101,9 +101,8 @@ def ends_watch_list_of_tables(server: Server) -> bool:
 
 
 def main() -> None:
-    peer, kubectl = sys.argv[1:]
-    theirs = dict(answers(Server("kube-apiserver", peer, kubectl)))
-    reckon = Server("reckon", os.environ["KUBECONFIG"], kubectl)
+    theirs = dict(answers(Server("kube-apiserver", Path(sys.argv[1]))))
+    reckon = Server("reckon", Path(os.environ["KUBECONFIG"]))
     ours = dict(answers(reckon))
     if not ends_watch_list_of_tables(reckon):
         sys.exit("the bookmark of a watch-list of tables lacks its row")

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
-from http_client import NETWORK_ERRORS, NO_RESPONSE, Connection
+from lab import clusters
+from lab.https import NETWORK_ERRORS, NO_RESPONSE, Connection
 
 Json = Any
 MERGE = "application/merge-patch+json"
@@ -69,7 +69,7 @@ class Cluster:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.kubeconfig = folder / "admin.kubeconfig"
-        self.tls = launcher.client_tls(self.kubeconfig)
+        self.tls = clusters.client_tls(self.kubeconfig)
         self.address: str = re.findall(r"https://([\d.:]+)", self.kubeconfig.read_text())[0]
         self.local = threading.local()
         # By case and kind. A cluster-scoped object belongs to the case that its name starts with.

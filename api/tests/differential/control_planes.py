@@ -12,7 +12,7 @@ from pathlib import Path
 from cluster import Cluster, Json
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
+from lab import clusters, processes
 
 KUBERNETES = Path(__file__).resolve().parents[3] / "simulations/benchmarks/peers/cluster.sh"
 # Off in Kubernetes 1.34, and on in the version that Reckon follows.
@@ -62,7 +62,7 @@ def kubernetes(folder: Path) -> Iterator[Cluster]:
 
 @contextlib.contextmanager
 def reckon(program: str, folder: Path) -> Iterator[Cluster]:
-    with launcher.up(program, folder, launcher.FREE_PORT, *RECKON_FLAGS.split()):
+    with clusters.up(program, folder, processes.FREE_PORT, *RECKON_FLAGS.split()):
         side = Cluster(folder)
         side.require("POST", SCHEDULER_CONFIGURATIONS, scheduler_configuration() | {"metadata": {"name": "default"}})
         yield side

@@ -47,6 +47,7 @@ fn the_differential_judge_names_planted_faults() {
 }
 
 #[test]
-fn the_scripts_launcher_passes_its_tests() {
+fn the_scripts_harness_passes_its_tests() {
+    passes("lab_test.py", &[]);
     passes("launcher_test.py", &[]);
 }

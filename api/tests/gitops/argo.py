@@ -2,18 +2,16 @@
 
 import contextlib
 import itertools
-import json
 import shlex
 import shutil
 import signal
-import ssl
-import urllib.request
 from pathlib import Path
 
-import launcher
+from lab import clusters, processes
+from lab.waiting import holds_within
 
 from gitops import manifests
-from gitops.cluster import ADMIN, Cluster, Json, holds_within, must, until
+from gitops.cluster import ADMIN, Cluster, Json, must, until
 
 APPLICATIONS = "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications"
 REFRESH = "argocd.argoproj.io/refresh"
@@ -41,7 +39,7 @@ class Argo:
 
         # Argo CD's API server does not run. Its requests are made here, under its account.
         self.token = cluster.kubectl("-n argocd create token argocd-server --duration 12h")
-        self.tls = ssl.create_default_context(cadata="".join(map(ssl.DER_cert_to_PEM_cert, cluster.tls.get_ca_certs(binary_form=True))))
+        self.tls = clusters.anonymous_tls(cluster.kubeconfig(ADMIN))
 
     def start(self) -> None:
         (self.folder / "git").mkdir(exist_ok=True)
@@ -51,7 +49,7 @@ class Argo:
         redis = shutil.which("redis-server") or shutil.which("redis-check-rdb")
         self.spawn("redis", f"-a redis-server {redis} --bind 127.0.0.1 --save '' --dir {self.folder}")
         self.spawn_component("repo-server", f"--address=127.0.0.1 {REDIS} --revision-cache-expiration=2s")
-        until("git, Redis and the repository server", lambda: all(map(launcher.is_listening, (9418, 6379, 8081))))
+        until("git, Redis and the repository server", lambda: all(map(processes.is_listening, (9418, 6379, 8081))))
 
         self.spawn_component("application-controller", f"--repo-server={REPO_SERVER} {REDIS} --self-heal-timeout-seconds=1")
         self.spawn_component("applicationset-controller", f"--argocd-repo-server={REPO_SERVER} --metrics-addr=127.0.0.1:18080 --probe-addr=127.0.0.1:18081")
@@ -61,7 +59,7 @@ class Argo:
 
     def spawn(self, name: str, command: str, variables: str = "") -> None:
         script = f"{variables} exec {command}"
-        self.processes.enter_context(launcher.running(self.folder / f"{name}.log", "bash", "-c", script, stop_with=signal.SIGKILL))
+        self.processes.enter_context(processes.running(self.folder / f"{name}.log", "bash", "-c", script, stop_with=signal.SIGKILL))
 
     def spawn_component(self, name: str, flags: str) -> None:
         kubeconfig = self.cluster.add_service_account("argocd", f"argocd-{name}")
@@ -74,8 +72,7 @@ class Argo:
 
     def patch(self, name: str, patch: Json) -> None:
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/merge-patch+json", "User-Agent": "argocd-server"}
-        request = urllib.request.Request(f"{self.cluster.server}{APPLICATIONS}/{name}", json.dumps(patch).encode(), headers, method="PATCH")
-        self.cluster.request(request, self.tls)
+        self.cluster.request(self.tls, "PATCH", f"{APPLICATIONS}/{name}", patch, headers)
 
     def refresh(self, names: list[str]) -> None:
         """As a webhook of the repository does. Returns once each Application has been compared with the branch's head."""

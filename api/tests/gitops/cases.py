@@ -4,9 +4,11 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from lab.failure import require
+
 from gitops import advice, mistakes, page
 from gitops.argo import CONTROLLER
-from gitops.cluster import Output, require
+from gitops.cluster import Output
 from gitops.judge import misleads, names_request
 from gitops.mistakes import Commit, Request
 from gitops.plan import Plan

@@ -1,21 +1,19 @@
 """The cluster that Argo CD manages: Reckon with simulated nodes, or a real Kubernetes control plane with a mirror."""
 
 import contextlib
+import functools
 import json
 import os
-import re
 import shlex
 import ssl
 import subprocess
-import time
-import urllib.error
-import urllib.request
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import launcher
+from lab import clusters, processes, waiting
+from lab.failure import Failure, require
+from lab.https import Connection
 
 Json = dict[str, Any]
 KUBERNETES = Path(__file__).resolve().parents[3] / "simulations/benchmarks/peers/cluster.sh"
@@ -26,27 +24,8 @@ OPERATOR = "ops"
 # This user makes another change at the same time.
 COLLEAGUE = "colleague"
 
-
-class Failure(Exception):
-    """A command failed, a wait ran out, or a check did not hold."""
-
-
-def require(holds: object, complaint: str) -> None:
-    if not holds:
-        raise Failure(complaint)
-
-
-def holds_within(seconds: float, test: Callable[[], object]) -> bool:
-    deadline = time.monotonic() + seconds
-    while not test():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.25)
-    return True
-
-
-def until(what: str, test: Callable[[], object]) -> None:
-    require(holds_within(PATIENCE_S, test), f"timed out waiting for {what}")
+# No command of the judge may fail, also while it waits.
+until = functools.partial(waiting.until, seconds=PATIENCE_S, tolerated=())
 
 
 @dataclass(frozen=True)
@@ -92,7 +71,7 @@ class Cluster:
     def start(self) -> None:
         """Starts the cluster in `self.data`, or continues it."""
         flags = ["--servers=1", "--agents=0", "--simulated-nodes=2", f"--archive=file://{self.folder}/backups"]
-        admin = self.processes.enter_context(launcher.up("reckon", self.data, *flags))
+        admin = self.processes.enter_context(clusters.up("reckon", self.data, *flags))
         self.kubeconfig(ADMIN).write_text(admin.read_text())
         if (key := self.data / "pki/recovery.key").exists():
             key.rename(self.folder / "recovery.key")
@@ -104,8 +83,8 @@ class Cluster:
         self.processes.close()
 
     def connect(self) -> None:
-        self.tls = launcher.client_tls(self.kubeconfig(ADMIN))
-        self.server = re.findall(r"https://[\d.:]+", self.kubeconfig(ADMIN).read_text())[0]
+        self.tls = clusters.client_tls(self.kubeconfig(ADMIN))
+        self.address = clusters.address(self.kubeconfig(ADMIN))
 
     def add_people(self) -> None:
         self.kubectl("create clusterrolebinding staff --clusterrole cluster-admin --group staff")
@@ -138,17 +117,15 @@ class Cluster:
     def history(self, search: str) -> list[Json]:
         return list(json.loads(self.reckon(f"history {search} -o json 2>/dev/null"))["items"])
 
-    def request(self, request: urllib.request.Request, tls: ssl.SSLContext) -> Json:
+    def request(self, tls: ssl.SSLContext, method: str, path: str, body: Json | None = None, headers: dict[str, str] | None = None) -> Json:
         """Returns an empty object for 404. Polling with kubectl would take most of the machine."""
-        try:
-            with urllib.request.urlopen(request, context=tls, timeout=60) as response:
-                return dict(json.load(response))
-        except urllib.error.HTTPError as error:
-            require(error.code == 404, f"{request.full_url}: {error.code} {error.read()!r}")
-            return {}
+        with contextlib.closing(Connection(self.address, tls, limit_s=60)) as connection:
+            response = connection.request(method, path, body, headers)
+        require(response.code in (200, 404), f"{method} {path}: {response}")
+        return dict(response.body) if response.code == 200 else {}
 
     def get(self, path: str) -> Json:
-        return self.request(urllib.request.Request(self.server + path), self.tls)
+        return self.request(self.tls, "GET", path)
 
     def revision(self) -> int:
         return int(self.get("/reckon/v1/revision")["revision"])
@@ -170,7 +147,7 @@ class MirroredKubernetes(Cluster):
 
     def start_mirror(self) -> None:
         flags = [f"--kubeconfig={self.kubeconfig(ADMIN)}", f"--data-dir={self.data}", f"--audit-log={self.folder}/audit.log"]
-        self.processes.enter_context(launcher.running(self.folder / "mirror.log", "reckon", "mirror", *flags))
+        self.processes.enter_context(processes.running(self.folder / "mirror.log", "reckon", "mirror", *flags))
         self.history_kubeconfig = self.data / "admin.kubeconfig"
 
     def credentials(self, user: str) -> str:

@@ -3,9 +3,11 @@
 import re
 from dataclasses import dataclass, field, replace
 
+from lab.waiting import holds_within
+
 from gitops import advice, mistakes
 from gitops.argo import CONTROLLER
-from gitops.cluster import OPERATOR, Json, holds_within, until
+from gitops.cluster import OPERATOR, Json, until
 from gitops.mistakes import Commit, Culprit
 from gitops.scene import Scene, Shop
 

@@ -7,8 +7,9 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
+from lab.failure import Failure, require
+
 from gitops import mistakes
-from gitops.cluster import Failure, require
 from gitops.scene import Scene
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/history/gitops.md"

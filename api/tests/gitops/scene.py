@@ -7,9 +7,11 @@ and `neighbour` by an Application of its own, which always heals and prunes.
 import time
 from dataclasses import dataclass
 
+from lab.waiting import holds_within
+
 from gitops import manifests
 from gitops.argo import Argo, is_busy, sync_status
-from gitops.cluster import OPERATOR, Json, Output, holds_within, run, until
+from gitops.cluster import OPERATOR, Json, Output, run, until
 from gitops.plan import POLICIES, Plan
 from gitops.repository import Repository
 

@@ -4,10 +4,8 @@ import base64
 import contextlib
 import datetime
 import hashlib
-import http.client
 import json
 import os
-import re
 import signal
 import ssl
 import subprocess
@@ -17,10 +15,12 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "adoption"))
-from peer import Api, wait_until
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab import clusters, processes
+from lab.api import Api
+from lab.waiting import until
 
-__all__ = ["SECRETS", "Api", "Server", "certificate_id", "now", "quiet_moment", "server", "token_id"]
+__all__ = ["SECRETS", "Server", "certificate_id", "now", "quiet_moment", "server", "token_id"]
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 
@@ -40,7 +40,7 @@ def quiet_moment() -> str:
 
 def certificate_id(api: Api) -> str:
     """As Kubernetes' audit log has it."""
-    pem = base64.b64decode(re.findall(r"client-certificate-data: (\S+)", api.kubeconfig.read_text())[0]).decode()
+    pem = clusters.embedded(api.kubeconfig, "client-certificate")
     return "X509SHA256=" + hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()
 
 
@@ -51,13 +51,14 @@ def token_id(token: str) -> str:
 class Server:
     def __init__(self) -> None:
         self.process: subprocess.Popen[bytes] | None = None
+        self.cleanup = contextlib.ExitStack()
 
     def start(self, *flags: str) -> None:
-        with open("server.log", "ab") as log:
-            self.process = subprocess.Popen(["reckon", "server", "--init", "--name=one", "--listen=127.0.0.1:26443", "--data-dir=data", *flags], stdout=log, stderr=log)
-        wait_until("the kubeconfig exists", Path("data/admin.kubeconfig").exists)
+        command = ["reckon", "server", "--init", "--name=one", "--listen=127.0.0.1:26443", "--data-dir=data", *flags]
+        self.process = self.cleanup.enter_context(processes.running(Path("server.log"), *command, stop_with=signal.SIGKILL))
+        until("the kubeconfig exists", Path("data/admin.kubeconfig").exists)
         self.admin = Api(Path("data/admin.kubeconfig").resolve())
-        wait_until("the server is ready", lambda: self.admin.get("/api/v1/namespaces/default/serviceaccounts/default"))
+        until("the server is ready", lambda: self.admin.get("/api/v1/namespaces/default/serviceaccounts/default"))
 
     def stop(self, number: int = signal.SIGTERM) -> None:
         if self.process:
@@ -70,11 +71,7 @@ class Server:
 
     def with_token(self, token: str) -> Api:
         """Only for `send` and `get`."""
-        api = Api(self.admin.kubeconfig)
-        tls = ssl.create_default_context(cafile="data/pki/ca.crt")
-        api.connection = http.client.HTTPSConnection(api.connection.host, api.connection.port, context=tls, timeout=90)
-        api.headers = {"Authorization": f"Bearer {token}"}
-        return api
+        return Api(self.admin.kubeconfig, token)
 
 
 @contextlib.contextmanager
@@ -91,4 +88,4 @@ def server(program: str) -> Iterator[Server]:
             print(Path("server.log").read_text()[-3000:])
             raise
         finally:
-            own.stop(signal.SIGKILL)
+            own.cleanup.close()

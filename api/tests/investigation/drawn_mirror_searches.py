@@ -5,9 +5,15 @@ import collections
 import random
 import sys
 import time
+from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "adoption"))
 from audited_server import now, quiet_moment
-from peer import Api, Json, Peer, start, wait_until
+from lab.api import Api, Json
+from lab.failure import Failure
+from lab.waiting import until
+from peer import Peer, start
 from search_record import LONG_AGO, Act, Hole, Record, Search
 
 NAMES = ["a", "b", "c"]
@@ -49,10 +55,10 @@ class History:
         labels = {"step": str(len(self.moments))}
         try:
             api.send("PATCH", path, {"metadata": {"labels": labels}}) if verb == "patch" else api.get(path)
-        except RuntimeError as error:
+        except Failure as error:
             assert verb == "denied" and ": 403 " in str(error), error
         if verb == "patch" and is_mirrored:
-            wait_until("the change arrives", lambda: self.peer.mirror.get(path)["metadata"].get("labels") == labels)
+            until("the change arrives", lambda: self.peer.mirror.get(path)["metadata"].get("labels") == labels)
         self.moments.append(quiet_moment())
         # Without an audit record, a mirror cannot tell a patch from an update.
         verb = "update" if verb == "patch" else verb

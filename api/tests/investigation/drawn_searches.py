@@ -15,9 +15,9 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 from audited_server import (
     SECRETS,
-    Api,
     Server,
     certificate_id,
     now,
@@ -25,7 +25,10 @@ from audited_server import (
     server,
     token_id,
 )
-from peer import Json, launcher, wait_until
+from lab import processes
+from lab.api import Api, Json
+from lab.failure import Failure
+from lab.waiting import until
 from search_record import (
     ACCESSES,
     CHANGES,
@@ -127,7 +130,7 @@ class History:
         admin.run("reckon token create agent >token 2>/dev/null; mkdir images; reckon demo-image shell:1 --to images")
         flags = ["--server=https://127.0.0.1:26443", "--token-file=token", "--data-dir=agent", "--images=images", "--name=node"]
         stack.callback(admin.run, "reckon agent --data-dir=agent --remove")
-        stack.enter_context(launcher.running(Path("agent.log"), "reckon", "agent", *flags))
+        stack.enter_context(processes.running(Path("agent.log"), "reckon", "agent", *flags))
         admin.run(f"kubectl run {POD} --image reckon.local/shell:1 --image-pull-policy Never --command -- sh -c 'sleep 99999'")
 
     def person(self, name: str, *groups: str) -> Sender:
@@ -196,7 +199,7 @@ class History:
 
     def exec(self) -> None:
         sender, command = self.rng.choice(self.members), f"kubectl exec {POD} -- sh -c :"
-        wait_until("the agent is connected", lambda: self.server.admin.run(command) == "")
+        until("the agent is connected", lambda: self.server.admin.run(command) == "")
         sender.api.run(command)
         self.moments.append(quiet_moment())
         # kubectl reads the pod first.
@@ -232,7 +235,7 @@ class History:
         before = admin.get("/reckon/v1/changes?limit=1")["horizon"]
         kept = revision - max(revision // 2, before + HORIZON_STEP)
         admin.run(f"reckon retention set --all {kept}revisions --yes")
-        wait_until("history is pruned", lambda: admin.get("/reckon/v1/changes?limit=1")["horizon"] > before)
+        until("history is pruned", lambda: admin.get("/reckon/v1/changes?limit=1")["horizon"] > before)
         admin.run("reckon retention set --all forever")
         horizon = admin.get("/reckon/v1/changes?limit=1")["horizon"]
         first = admin.get(f"/reckon/v1/events?from={horizon + 1}&limit=1")["items"][0]
@@ -268,7 +271,7 @@ def send(sender: Sender, request: Request) -> int:
     sender.api.connection.close()
     try:
         sender.api.send(request.method, request.path(), request.body)
-    except RuntimeError as error:
+    except Failure as error:
         return int(re.findall(r": (\d{3}) ", str(error))[0])
     finally:
         sender.api.headers = own

@@ -10,16 +10,18 @@ import sys
 import time
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
 from audited_server import (
     SECRETS,
-    Api,
     Server,
     certificate_id,
     quiet_moment,
     server,
     token_id,
 )
-from peer import wait_until
+from lab.api import Api
+from lab.failure import Failure
+from lab.waiting import until
 
 NOTHING = r"^No changes found\.\nSearched: [^\n]*\n$"
 PAGE = Path(__file__).resolve().parents[3] / "docs/history/evidence.md"
@@ -51,7 +53,7 @@ def nothing_new_is_written_below_level_10(own: Server) -> None:
 
     own.stop()
     own.start()
-    wait_until("the level has risen", lambda: "the ids of credentials before 20" in own.admin.run(search))
+    until("the level has risen", lambda: "the ids of credentials before 20" in own.admin.run(search))
     own.admin.run("kubectl create configmap late")
     shows(own.admin, search, "configmap/late")
     shows(own.admin, "reckon history -A --verb denied", "early.*Not seen.*some sorts of refusal before 20")
@@ -214,7 +216,7 @@ def the_recipes_work(own: Server) -> None:
 def failure(api: Api, path: str) -> str:
     try:
         api.get(path)
-    except RuntimeError as error:
+    except Failure as error:
         return str(error)
     raise AssertionError(f"{path} was not refused")
 
@@ -249,7 +251,7 @@ def small_requests_work(own: Server) -> None:
     own.start("--audit-policy-file=policy.json", "--audit-log-path=audit.jsonl")
     own.admin.run("kubectl get configmaps; kubectl get endpoints")
     marked = 'jq -r \'select(.annotations["k8s.io/deprecated"] == "true").objectRef.resource\' audit.jsonl'
-    wait_until("the audit log marks the deprecated API", lambda: own.admin.run(marked) == "endpoints\n")
+    until("the audit log marks the deprecated API", lambda: own.admin.run(marked) == "endpoints\n")
 
 
 def pruned_and_lost_time_is_outside(own: Server) -> None:
@@ -263,7 +265,7 @@ def pruned_and_lost_time_is_outside(own: Server) -> None:
     shows(own.admin, f"reckon history -A clusterrolebindings --since {quiet_moment()}", NOTHING)
 
     own.admin.run("reckon hold list -o json | jq -r '.items[]?.name' | xargs -r -n 1 reckon hold --release --yes; reckon retention set --all 20revisions --yes")
-    wait_until("history is pruned", lambda: own.admin.get("/reckon/v1/changes?limit=1")["horizon"])
+    until("history is pruned", lambda: own.admin.get("/reckon/v1/changes?limit=1")["horizon"])
     shows(own.admin, "reckon access --since 3mo", r"error: [^\n]*history before \d{4}-\S+Z has been pruned; begin the period at revision \d+ or later\n$", code=1)
     shows(own.admin, "reckon history -A --user nobody", r"^Nothing matches.*Not seen, because of pruning: history before revision")
 

@@ -2,10 +2,14 @@
 """A mirror, and a backup of it, answer only for the time since it began: mirror_evidence.py RECKON. Run it inside .ci/isolated."""
 
 import sys
+from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "adoption"))
 from audited_server import quiet_moment
 from evidence import NOTHING, rows, shows
-from peer import start, wait_until
+from lab.waiting import until
+from peer import start
 
 BEFORE = "Not seen, because the mirror does not record it: the time before its start"
 
@@ -26,7 +30,7 @@ with start(sys.argv[1], [{"level": "None"}]) as peer:
     shows(mirror, "reckon access resident", "granted before the retained history")
 
     peer.source.run("kubectl create configmap settings")
-    wait_until("the change arrives", lambda: mirror.get("/api/v1/namespaces/default/configmaps/settings"))
+    until("the change arrives", lambda: mirror.get("/api/v1/namespaces/default/configmaps/settings"))
     shows(mirror, f"reckon history configmaps --user ann --since {began}", "^Nothing matches.*changes whose author is unknown")
     shows(mirror, f"reckon history secrets -n default --user ann --since {began}", NOTHING)
     shows(mirror, f"reckon history -A --credential JTI=1 --since {began}", "^Nothing matches.*the credentials of its source")

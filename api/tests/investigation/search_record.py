@@ -1,10 +1,13 @@
 """A generator's own record of what it sent and what came back, by which it judges a search of history and the coverage that it states."""
 
+import sys
 import urllib.parse
 from dataclasses import dataclass, field
+from pathlib import Path
 
-from audited_server import Api
-from peer import Json
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab.api import Api, Json
+from lab.failure import Failure
 
 CHANGES = ("create", "update", "patch", "delete")
 ACCESSES = ("read", "exec", "issue", "denied")
@@ -140,7 +143,7 @@ def ask(api: Api, search: Search) -> Answer:
     while token is not None:
         try:
             page = api.get("/reckon/v1/changes?" + urllib.parse.urlencode(query | {"continue": token}))
-        except RuntimeError as error:
+        except Failure as error:
             if ": 410 " not in str(error):
                 raise
             return Answer(unseen=PRUNED)

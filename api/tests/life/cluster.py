@@ -8,7 +8,8 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-from outages.machines import Failure, until
+from lab.failure import require
+from lab.waiting import until
 
 from . import manual
 from .machine import Machine
@@ -18,11 +19,6 @@ from .record import Credential, Record, Version
 PATIENCE_S = 120
 # The archive's URL in the manual's examples.
 EXAMPLE_URL = "s3://backups/reckon"
-
-
-def expect(holds: object, otherwise: str) -> None:
-    if not holds:
-        raise Failure(otherwise)
 
 
 class Cluster:
@@ -46,7 +42,7 @@ class Cluster:
         machine = Machine(self.folder, f"server-{self.machines_made}", self.cleanup)
         machine.connect(f"10.0.0.{self.machines_made}")
         (setting,) = manual.blocks("operate/backup.md", "Set up continuous backups", 1, "toml")
-        expect(tomllib.loads(setting.text) == {"archive": EXAMPLE_URL}, f"the manual configures more than the archive: {setting.text}")
+        require(tomllib.loads(setting.text) == {"archive": EXAMPLE_URL}, f"the manual configures more than the archive: {setting.text}")
         (machine.disk / "etc/reckon/server.toml").write_text(setting.replacing(EXAMPLE_URL, self.url).text)
         return machine
 
@@ -101,7 +97,7 @@ class Cluster:
         def are_voters() -> bool:
             members = json.loads(self.run("reckon member list -o json"))["members"]
             voters = {it["name"] for it in members if it["role"] in ("leader", "voter") and it["answers"]}
-            expect(voters == {it.name for it in self.servers} and len(members) == len(voters), f"the members are {members}")
+            require(voters == {it.name for it in self.servers} and len(members) == len(voters), f"the members are {members}")
             return True
 
         until("the servers", are_voters, PATIENCE_S)
@@ -109,7 +105,7 @@ class Cluster:
     def wait_until_recoverable(self, revision: int = 0) -> None:
         def is_recoverable() -> bool:
             recovery = self.status()["recovery"]
-            expect(recovery["recoverable"] and recovery["revision"] >= revision, f"the status has {recovery}")
+            require(recovery["recoverable"] and recovery["revision"] >= revision, f"the status has {recovery}")
             return True
 
         until(f"the cluster to be recoverable up to revision {revision}", is_recoverable, PATIENCE_S)

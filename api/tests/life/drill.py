@@ -7,10 +7,11 @@ import re
 import shutil
 from dataclasses import dataclass, replace
 
-from outages.machines import Failure, until
+from lab.failure import Failure, require
+from lab.waiting import until
 
 from . import manual
-from .cluster import EXAMPLE_URL, PATIENCE_S, Cluster, expect
+from .cluster import EXAMPLE_URL, PATIENCE_S, Cluster
 from .expiry import certificates_in
 from .machine import Machine
 from .record import Credential, Record, Version
@@ -57,15 +58,15 @@ class Drill:
 
     def check_authorities(self) -> None:
         bundle = self.machine.disk / "var/lib/reckon-drill/pki/ca.crt"
-        expect(bundle.exists(), "the recovery has no CA")
+        require(bundle.exists(), "the recovery has no CA")
         recovered = certificates_in(bundle.read_text())
-        expect(recovered == self.record.authorities, f"the drill trusts {recovered}, and the cluster {self.record.authorities}")
+        require(recovered == self.record.authorities, f"the drill trusts {recovered}, and the cluster {self.record.authorities}")
 
     def check_credentials(self, version: Version) -> None:
         path = f"{SECRETS}/{version.secret}"
         for credential in self.record.valid:
             found = self.read(credential, path)
-            expect(found == version.value, f"{credential.description} does not read {version}: {found}")
+            require(found == version.value, f"{credential.description} does not read {version}: {found}")
         for credential in self.record.withdrawn:
             self.check_refusal(credential, path)
 
@@ -85,15 +86,15 @@ class Drill:
             # A recovery puts the last version in the place of a shredded one.
             expected = newest[name] if version in self.record.shredded else version
             found = self.read(self.administrator, f"{SECRETS}/{name}")
-            expect(found == expected.value, f"the drill has {found} in place of {expected}")
+            require(found == expected.value, f"the drill has {found} in place of {expected}")
 
     def check_history(self) -> None:
         for version in self.record.versions:
             found = self.read(self.administrator, f"/at/{version.revision}{SECRETS}/{version.secret}")
             if version in self.record.expired | self.record.shredded:
-                expect(re.search(r"\((Gone|Expired)\)", found), f"{version} is expired or shredded, but the drill answers: {found}")
+                require(re.search(r"\((Gone|Expired)\)", found), f"{version} is expired or shredded, but the drill answers: {found}")
             else:
-                expect(found == version.value, f"the drill has lost {version}: {found}")
+                require(found == version.value, f"the drill has lost {version}: {found}")
 
     def check_shreds(self) -> None:
         if not self.record.shredded:
@@ -104,9 +105,9 @@ class Drill:
             return value in export or base64.b64encode(value.encode()).decode() in export
 
         newest = self.record.current(self.record.versions[-1].revision)
-        expect(is_exported(newest["journal"].value), "the export lacks the newest value, so it would not show a shredded one either")
+        require(is_exported(newest["journal"].value), "the export lacks the newest value, so it would not show a shredded one either")
         for value in {it.value for it in self.record.shredded} - {it.value for it in newest.values()}:
-            expect(not is_exported(value), f"the drill exports the shredded {value}")
+            require(not is_exported(value), f"the drill exports the shredded {value}")
 
     def admit_node(self) -> None:
         token = self.run(self.administrator, "reckon token create agent")
@@ -120,7 +121,7 @@ class Drill:
         self.machine.run(f"openssl verify -partial_chain -purpose sslclient -CAfile ca.crt {pki}/agent.crt")
         node = Credential("the node's certificate", "", {"client-certificate": f"{pki}/agent.crt", "client-key": f"{pki}/agent.key"})
         user = self.run(node, "kubectl auth whoami -o jsonpath={.status.userInfo.username}")
-        expect(user == "system:node:agent-1", f"the node's certificate logs in as {user}")
+        require(user == "system:node:agent-1", f"the node's certificate logs in as {user}")
 
 
 def rehearse(cluster: Cluster, name: str, *, full_history: bool, at: Version | None = None) -> None:

@@ -5,9 +5,10 @@ import re
 from dataclasses import dataclass
 from datetime import datetime
 
-from outages.machines import shell
+from lab.failure import require
+from lab.processes import shell
 
-from .cluster import Cluster, expect
+from .cluster import Cluster
 
 METRIC = "reckon_certificate_expiration_timestamp_seconds"
 
@@ -47,17 +48,17 @@ def check(cluster: Cluster) -> bool:
     healthy = [it["message"] for it in rows if it["check"] == "certificates" and it["result"] == "ok"]
     for server in cluster.servers:
         own = describe("server", (server.data / "pki/server.crt").read_text())
-        expect(own.issuer == authorities[0].name, f"{server.name} has {own}")
+        require(own.issuer == authorities[0].name, f"{server.name} has {own}")
         listed = [Certificate(it["role"], it["name"], it["issuer"], it["serial"], it["expires"]) for it in reported[server.name]]
-        expect(listed == [*authorities, own], f"{server.name} reports {listed} in place of {[*authorities, own]}")
+        require(listed == [*authorities, own], f"{server.name} reports {listed} in place of {[*authorities, own]}")
         metrics = cluster.run(f"kubectl get --raw /metrics --server https://{server.ip}:6443 | grep {METRIC}").splitlines()
         for it in listed:
             seconds = int(datetime.fromisoformat(it.expires).timestamp())
             series = f'{METRIC}{{role="{it.role}",name="{it.name}",serial="{it.serial}"}} {seconds}'
-            expect(series in metrics, f"{server.name} lacks {series}: {metrics}")
-        expect(f"  {own.expires}  {own.name}, issued by {own.issuer}" in text.splitlines(), f"the status lacks {own}: {text}")
-        expect(f"{own.name}'s certificate is valid until {own.expires}" in healthy, f"doctor lacks {own}: {healthy}")
+            require(series in metrics, f"{server.name} lacks {series}: {metrics}")
+        require(f"  {own.expires}  {own.name}, issued by {own.issuer}" in text.splitlines(), f"the status lacks {own}: {text}")
+        require(f"{own.name}'s certificate is valid until {own.expires}" in healthy, f"doctor lacks {own}: {healthy}")
     for it in authorities:
-        expect(f"  {it.expires}  CA {it.name}" in text.splitlines(), f"the status lacks {it}: {text}")
-        expect(f"the servers' CA {it.name} is valid until {it.expires}" in healthy, f"doctor lacks {it}: {healthy}")
+        require(f"  {it.expires}  CA {it.name}" in text.splitlines(), f"the status lacks {it}: {text}")
+        require(f"the servers' CA {it.name} is valid until {it.expires}" in healthy, f"doctor lacks {it}: {healthy}")
     return True

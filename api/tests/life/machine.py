@@ -2,13 +2,11 @@
 
 import contextlib
 import os
-import shlex
-import signal
 import sys
 from pathlib import Path
 
-import launcher
-from outages.machines import child_of, shell
+from lab.machines import Namespaces, create_lan, plug_in
+from lab.processes import shell
 
 SERVICE = f"{sys.executable} {Path(__file__).with_name('service.py')}"
 # Servers and agents run as units, and scp reaches the other machines' disks directly.
@@ -40,9 +38,7 @@ class Machine:
         self.ip = ""
         for path in (self.home, self.disk / "var/lib", self.disk / "etc/reckon"):
             path.mkdir(parents=True)
-        command = ["unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child", "bash", "-c", "sleep infinity & wait"]
-        self.holder = cleanup.enter_context(launcher.running(self.home / "machine.log", *command, stop_with=signal.SIGKILL))
-        self.init = child_of(self.holder)
+        self.namespaces = Namespaces(self.home / "machine.log", cleanup)
         self.run(f"""hostname {name}; ip link set lo up
             mount -t tmpfs tmpfs /run; mkdir -p /run/etc/reckon /run/work
             mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
@@ -51,9 +47,8 @@ class Machine:
     def connect(self, ip: str) -> None:
         """To the bridge `lan`, which has no router."""
         self.ip = ip
-        link = f"host{self.init}"
-        shell(f"ip link add {link} type veth peer name eth0 netns {self.init}; ip link set {link} master lan up")
-        self.run(f"ip address add {ip}/24 dev eth0; ip link set eth0 up; ip route add default via 10.0.0.254")
+        init = self.namespaces.init
+        plug_in(f"host{init}", init, self.namespaces.enter, ip, gateway="10.0.0.254")
 
     def run(self, script: str, **variables: str) -> str:
         """Runs a script in the home directory, and returns its standard output."""
@@ -67,14 +62,12 @@ class Machine:
         settings = [f"{name}={value}" for name, value in (environment | variables).items()]
         with (self.folder / "commands.log").open("a") as log:
             print(f"{self.name}$ {script.strip()}", file=log, flush=True)
-            enter = shlex.split(f"nsenter --target {self.init} --net --mount --uts --pid env --chdir={self.home}")
-            output = shell(script, "", *enter, *settings)
+            output = shell(script, "", *self.namespaces.enter, "env", f"--chdir={self.home}", *settings)
             print(output[:2000], file=log)
         return output
 
     def power_off(self) -> None:
-        os.kill(self.init, signal.SIGKILL)
-        self.holder.wait()
+        self.namespaces.power_off()
 
 
 def prepare(folder: Path, program: Path, cleanup: contextlib.ExitStack) -> None:
@@ -83,5 +76,5 @@ def prepare(folder: Path, program: Path, cleanup: contextlib.ExitStack) -> None:
     (folder / "bin").mkdir()
     (folder / "bin/reckon").symlink_to(program.resolve())
     (folder / "stand-ins.sh").write_text(STAND_INS)
-    shell("ip link add lan type bridge; ip link set lan up")
+    create_lan()
     cleanup.callback(shell, "ip link delete lan")

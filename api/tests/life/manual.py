@@ -5,7 +5,7 @@ import textwrap
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from outages.machines import Failure
+from lab.failure import Failure
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
 FENCE = re.compile(r"^ *```(\w*)\n(.*?)^ *```\n", re.MULTILINE | re.DOTALL)

@@ -6,10 +6,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from outages.machines import Failure, until
+from lab.failure import Failure, require
+from lab.waiting import until
 
 from . import drill, expiry, manual
-from .cluster import PATIENCE_S, Cluster, expect
+from .cluster import PATIENCE_S, Cluster
 from .record import Version
 
 BACKUP = "operate/backup.md"
@@ -29,7 +30,7 @@ def expect_refusal(cluster: Cluster, script: str, cause: str) -> None:
     try:
         output = cluster.run(script)
     except Failure as error:
-        expect(cause in str(error), f"expected a refusal with {cause!r}: {error}")
+        require(cause in str(error), f"expected a refusal with {cause!r}: {error}")
     else:
         raise Failure(f"{script} succeeded: {output}")
 
@@ -139,7 +140,7 @@ def rotate_secrets_key(cluster: Cluster) -> None:
     old = files[0].read_text().strip()
     for block in manual.blocks(SECRETS, "Rotate the key", 3):
         cluster.follow(block)
-    expect(all(old not in it.read_text() for it in files), "a server still has the old key of the Secrets")
+    require(all(old not in it.read_text() for it in files), "a server still has the old key of the Secrets")
     (cluster.workstation.home / "old-secrets.key").write_text(old + "\n")
     cluster.wait_until_recoverable(cluster.write("journal").revision)
     expect_refusal(cluster, f"reckon recover --dry-run --backup {cluster.url} --secrets-key-file old-secrets.key", "key")
@@ -233,8 +234,8 @@ def move_archive(cluster: Cluster) -> None:
     cluster.follow(finish)
     cluster.wait_until_recoverable(cluster.write("journal").revision)
     warnings = cluster.status()["recovery"]["warnings"]
-    expect(not warnings, f"the status warns after the move: {warnings}")
-    expect(not (cluster.folder / "srv/backups").exists(), "a server still writes to the old URL")
+    require(not warnings, f"the status warns after the move: {warnings}")
+    require(not (cluster.folder / "srv/backups").exists(), "a server still writes to the old URL")
     drill.rehearse(cluster, "drill-before-the-move", full_history=False, at=before)
 
 

@@ -2,8 +2,6 @@
 
 from collections.abc import Callable
 
-from outages.machines import Failure
-
 from .cluster import SmallCluster
 
 Case = Callable[[SmallCluster], None]
@@ -13,8 +11,3 @@ CASES: dict[str, Case] = {}
 def case(run: Case) -> Case:
     CASES[run.__name__] = run
     return run
-
-
-def expect(condition: object, failure: str) -> None:
-    if not condition:
-        raise Failure(failure)

@@ -2,8 +2,10 @@
 
 import time
 
+from lab.failure import Failure
+from lab.waiting import PATIENCE_S, until
 from outages.application import python_pod, workload
-from outages.machines import PATIENCE_S, Failure, Node, until
+from outages.machines import Node
 from outages.record import Request, describe, failures
 
 from .cluster import SmallCluster

@@ -5,10 +5,12 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
+from lab.processes import shell
+from lab.waiting import PATIENCE_S, until
 from outages import application
 from outages.application import Json, is_ready
 from outages.cluster import Cluster
-from outages.machines import PATIENCE_S, Node, Server, shell, until
+from outages.machines import Node, Server
 
 
 class SmallCluster(Cluster):
@@ -94,7 +96,7 @@ class SmallCluster(Cluster):
 
 
 def power_off_if_on(node: Node) -> None:
-    if node.machine.poll() is None:
+    if node.machine.is_on():
         node.power_off()
 
 

@@ -5,11 +5,12 @@ import os
 import threading
 from pathlib import Path
 
+from lab.failure import require
+from lab.waiting import until
 from outages import programs
 from outages.application import Json, database_pod, service, workload
-from outages.machines import Node, until
+from outages.machines import Node
 
-from .case import expect
 from .clients import Clients
 from .cluster import SmallCluster, processes
 from .manifests import on
@@ -38,7 +39,7 @@ def postmasters(node: Node) -> list[str]:
 def servers_on(node: Node) -> int:
     """The number of containers with a PostgreSQL process."""
     containers = set()
-    for process in Path(f"/proc/{node.init}/root/proc").glob("[0-9]*"):
+    for process in Path(f"/proc/{node.machine.init}/root/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if (process / "comm").read_text() == "postgres\n":
                 containers.add(os.readlink(process / "ns/pid"))
@@ -69,7 +70,7 @@ class Database:
         return self.cluster.kubectl(f"exec {name} -- psql -Atc '{sql}'").split()
 
     def expect_one_server(self) -> None:
-        expect(self.most_servers == 1, f"{self.most_servers} PostgreSQL servers ran on one volume at once")
+        require(self.most_servers == 1, f"{self.most_servers} PostgreSQL servers ran on one volume at once")
 
     def expect_back_and_whole(self) -> None:
         self.expect_one_server()
@@ -77,6 +78,6 @@ class Database:
 
         acknowledged = {it.detail for it in self.clients.since(0) if it.is_ok}
         lost = acknowledged - set(self.query("select id from rows"))
-        expect(not lost, f"{len(lost)} of {len(acknowledged)} acknowledged rows are lost")
+        require(not lost, f"{len(lost)} of {len(acknowledged)} acknowledged rows are lost")
         self.expect_one_server()
         print(f"The database has all {len(acknowledged)} acknowledged rows.")

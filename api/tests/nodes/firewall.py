@@ -2,11 +2,12 @@
 
 import time
 
+from lab.failure import require
+from lab.waiting import until
 from outages import programs
 from outages.application import service
-from outages.machines import until
 
-from .case import case, expect
+from .case import case
 from .clients import Clients
 from .cluster import SmallCluster
 from .manifests import web_deployment
@@ -26,7 +27,7 @@ def old_rules_of_a_saved_ruleset_are_replaced(cluster: SmallCluster) -> None:
 
     saved = cluster.folder / "nftables.conf"
     node.shell(f"(echo flush ruleset; nft list ruleset) >{saved}")
-    expect(old_pod["status"]["podIP"] in saved.read_text().split(), "the saved ruleset lacks the endpoint, so this run shows nothing")
+    require(old_pod["status"]["podIP"] in saved.read_text().split(), "the saved ruleset lacks the endpoint, so this run shows nothing")
     cluster.kubectl("rollout restart deployment/web")
     new_pod = cluster.wait_for_pod("web", other_than=old_pod)
     clients.wait_until_served()
@@ -40,4 +41,4 @@ def old_rules_of_a_saved_ruleset_are_replaced(cluster: SmallCluster) -> None:
     repaired = time.time()
     time.sleep(OBSERVATION_S)
     problems = clients.problems_since(repaired)
-    expect(not problems, f"requests failed after the rules were replaced: {problems}")
+    require(not problems, f"requests failed after the rules were replaced: {problems}")

@@ -3,11 +3,12 @@
 import concurrent.futures
 import itertools
 
+from lab.failure import require
 from outages import programs
 from outages.application import named, workload
 
 from . import slow_host
-from .case import case, expect
+from .case import case
 from .cluster import SmallCluster
 from .manifests import IDLE, shell_pod
 
@@ -36,7 +37,7 @@ def slow_handshakes_survive_endpoint_changes(cluster: SmallCluster) -> None:
 
     host.round_trip_s = max(round_trip_s for round_trip_s, _ in ROWS)
     answered = call_slow_host(cluster)
-    expect(answered == CALLS, f"without any change, {answered} of {CALLS} calls were answered")
+    require(answered == CALLS, f"without any change, {answered} of {CALLS} calls were answered")
 
     addresses = itertools.cycle(f"10.8.0.{number}" for number in range(1, 200))
     for round_trip_s, pause_s in ROWS:
@@ -51,4 +52,4 @@ def slow_handshakes_survive_endpoint_changes(cluster: SmallCluster) -> None:
 
         outcome = f"at a round trip of {round_trip_s} s and {changes} changes, {calls.result()} of {CALLS} calls were answered"
         print(outcome)
-        expect(calls.result() == CALLS, outcome)
+        require(calls.result() == CALLS, outcome)

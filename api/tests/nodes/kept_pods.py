@@ -3,11 +3,12 @@
 import json
 import time
 
+from lab.failure import require
 from outages import programs
 from outages.application import Json, service
 from outages.machines import Node
 
-from .case import case, expect
+from .case import case
 from .clients import Clients
 from .cluster import SmallCluster
 from .manifests import web_deployment
@@ -31,7 +32,7 @@ def wait_for_version(cluster: SmallCluster, version: str) -> None:
     for name in NAMES:
         cluster.kubectl(f"rollout status deployment/{name} --timeout=120s")
         labels = cluster.wait_for_pod(name)["metadata"]["labels"]
-        expect(labels["version"] == version, f"the pod of {name} has version {labels['version']}, and not {version}")
+        require(labels["version"] == version, f"the pod of {name} has version {labels['version']}, and not {version}")
 
 
 def roll_out(cluster: SmallCluster, node: Node, version: str) -> None:
@@ -56,12 +57,12 @@ def dry_run_names_workloads_whose_service_goes_back(cluster: SmallCluster) -> No
     report = json.loads(cluster.run_recover(f"{flags} --dry-run -o json"))
     interrupted = {note["object"] for note in report.get("interrupted", [])}
     expected = {"apps/deployments/default/selector", "apps/deployments/default/port"}
-    expect(interrupted == expected, f"the dry run names {sorted(interrupted)} as interrupted, and not {sorted(expected)}:\n{output}")
+    require(interrupted == expected, f"the dry run names {sorted(interrupted)} as interrupted, and not {sorted(expected)}:\n{output}")
     warning = output.partition("these workloads will be interrupted:")[2]
-    expect(all(name in warning for name in expected), f"the text of the dry run lacks a workload:\n{output}")
+    require(all(name in warning for name in expected), f"the text of the dry run lacks a workload:\n{output}")
 
     cluster.recover_server(flags)
     wait_for_version(cluster, "1")
     clients.wait_until_served()
     problems = clients.problems_since(begin, {"web.nothing"})
-    expect(not problems, f"a workload that the dry run did not name was interrupted: {problems}")
+    require(not problems, f"a workload that the dry run did not name was interrupted: {problems}")

@@ -2,10 +2,12 @@
 
 import shutil
 
-from outages.machines import Node, until
+from lab.failure import require
+from lab.waiting import until
+from outages.machines import Node
 
 from . import database
-from .case import case, expect
+from .case import case
 from .cluster import SmallCluster
 from .database import Database
 from .manifests import claim, claim_volume
@@ -15,7 +17,7 @@ def refusal(cluster: SmallCluster, node: Node) -> str:
     """Starts the agent, which must fail, and returns its last line."""
     node.start_agent()
     until("the agent to refuse its start", lambda: node.agent.poll() is not None, 30)
-    expect(node.agent.returncode == 1, f"the agent exited with {node.agent.returncode}")
+    require(node.agent.returncode == 1, f"the agent exited with {node.agent.returncode}")
     return (cluster.folder / f"{node.name}.log").read_text().splitlines()[-1]
 
 
@@ -34,13 +36,13 @@ def moved_directory_starts_no_second_database(cluster: SmallCluster) -> None:
     node.shell(copy)
     node.data = larger
     said = refusal(cluster, node)
-    expect(f"'reckon agent --remove --data-dir {old}'" in said, said)
+    require(f"'reckon agent --remove --data-dir {old}'" in said, said)
 
     # The new disk takes the old one's place.
     node.data = old
     node.shell(f"mount --bind {larger} {old}")
     said = refusal(cluster, node)
-    expect("moved or replaced" in said, said)
+    require("moved or replaced" in said, said)
     node.shell(f"umount {old}")
     db.expect_one_server()
 
@@ -50,7 +52,7 @@ def moved_directory_starts_no_second_database(cluster: SmallCluster) -> None:
     node.start_agent()
     db.clients.wait_until_served()
 
-    expect(node.shell("readlink /var/lib/kubelet/reckon-agent") == str(larger), "the kubelet's directory is still the old agent's")
+    require(node.shell("readlink /var/lib/kubelet/reckon-agent") == str(larger), "the kubelet's directory is still the old agent's")
     shutil.rmtree(old)
     db.query("checkpoint")
     db.expect_back_and_whole()

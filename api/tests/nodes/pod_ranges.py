@@ -3,11 +3,13 @@
 import ipaddress
 import json
 
+from lab.failure import require
+from lab.waiting import until
 from outages import programs
 from outages.application import service
-from outages.machines import OUTSIDE, Node, until
+from outages.machines import OUTSIDE, Node
 
-from .case import case, expect
+from .case import case
 from .clients import Clients
 from .cluster import SmallCluster
 from .manifests import web_deployment
@@ -31,17 +33,17 @@ def returning_node_gets_a_free_pod_range(cluster: SmallCluster) -> None:
     try:
         cluster.kubectl(f"delete node {returning.name}")
         newcomer = cluster.add_node()
-        expect(pod_range(cluster, newcomer) == taken_range, "the new node has another range, so this run shows nothing")
+        require(pod_range(cluster, newcomer) == taken_range, "the new node has another range, so this run shows nothing")
     finally:
         returning.boot()
     until(f"{returning.name} to be ready", lambda: cluster.is_node_ready(returning))
 
     new_range = pod_range(cluster, returning)
-    expect(new_range not in (other_range, taken_range), f"{returning.name} has the range {new_range}, which another node has too")
+    require(new_range not in (other_range, taken_range), f"{returning.name} has the range {new_range}, which another node has too")
     clients.wait_until_served(90)
     address = ipaddress.IPv4Address(cluster.wait_for_pod("web")["status"]["podIP"])
-    expect(address in new_range, f"the pod's address {address} is not in its node's range {new_range}")
-    expect(pod_range(cluster, other) == other_range and pod_range(cluster, newcomer) == taken_range, "a stored Node was renumbered")
+    require(address in new_range, f"the pod's address {address} is not in its node's range {new_range}")
+    require(pod_range(cluster, other) == other_range and pod_range(cluster, newcomer) == taken_range, "a stored Node was renumbered")
 
 
 @case
@@ -60,7 +62,7 @@ def doctor_finds_a_node_that_routes_the_ranges_elsewhere(cluster: SmallCluster) 
     until("a finding", findings, 60)
     pods = "10.46.0.0/24 on eth0 overlaps the pod range 10.44.0.0/14"
     services = "10.96.0.0/12 on eth0 overlaps the Service range 10.96.0.0/16"
-    expect(findings() == [f"{conflicting.name}: its route to {pods}, {services}"], f"{findings()}")
+    require(findings() == [f"{conflicting.name}: its route to {pods}, {services}"], f"{findings()}")
 
     conflicting.shell("ip route delete 10.46.0.0/24; ip route flush table 52")
     conflicting.restart_agent()

@@ -2,11 +2,12 @@
 
 import json
 
+from lab.failure import require
+from lab.waiting import until
 from outages.application import Json, export
-from outages.machines import until
 
 from . import database
-from .case import case, expect
+from .case import case
 from .cluster import SmallCluster
 from .database import Database
 from .manifests import claim, claim_volume, host_volume
@@ -27,7 +28,7 @@ def delete_and_bring_back(cluster: SmallCluster, remedy: str, *storage: Json) ->
     cluster.kubectl(f"delete deployment {database.NAME}")
     deletion = last_change(cluster, f"deployment/{database.NAME}")
     until("the old pod to terminate", lambda: "deletionTimestamp" in cluster.pods(database.NAME)[0]["metadata"])
-    expect(database.servers_on(node) == 1, "the old server has stopped before the remedy, so this run shows nothing")
+    require(database.servers_on(node) == 1, "the old server has stopped before the remedy, so this run shows nothing")
     print(cluster.run_once(remedy.format(deletion=deletion)))
 
     cluster.wait_for_pod(database.NAME, other_than=old_pod)
@@ -70,9 +71,9 @@ def undo_takes_back_recreate(cluster: SmallCluster) -> None:
     print(cluster.run_once(f"reckon undo {target} --since {moment + 1} --yes"))
 
     pod = cluster.wait_for_pod(database.NAME, other_than=wrong_pod)
-    expect("hostname" not in pod["spec"], "the template is not back")
+    require("hostname" not in pod["spec"], "the template is not back")
     strategy = json.loads(cluster.kubectl(f"get {target} -o json"))["spec"]["strategy"]["type"]
-    expect(strategy == "RollingUpdate", f"the strategy is {strategy}")
+    require(strategy == "RollingUpdate", f"the strategy is {strategy}")
     db.expect_back_and_whole()
 
 

@@ -2,10 +2,12 @@
 
 import time
 
+from lab.failure import require
+from lab.waiting import until
 from outages.application import Json, workload
-from outages.machines import Node, until
+from outages.machines import Node
 
-from .case import case, expect
+from .case import case
 from .cluster import SmallCluster, processes
 from .manifests import claim, claim_volume, host_volume, shell_pattern, shell_pod
 
@@ -46,8 +48,8 @@ def removed_pod_is_killed_after_30_seconds(cluster: SmallCluster) -> None:
     output = cluster.recover_server(f"--at={moment}")
 
     expect_end(node, wait_for_sigterm(cluster), SHORT_GRACE_S)
-    expect("killed after 30 s at most" in output, f"reckon recover does not say how long the pod may run:\n{output}")
-    expect(name not in output.partition(KEEP_THEIR_GRACE)[2], f"reckon recover promises the pod its whole grace period:\n{output}")
+    require("killed after 30 s at most" in output, f"reckon recover does not say how long the pod may run:\n{output}")
+    require(name not in output.partition(KEEP_THEIR_GRACE)[2], f"reckon recover promises the pod its whole grace period:\n{output}")
 
 
 @case
@@ -62,10 +64,10 @@ def removed_pod_with_a_claim_keeps_its_grace_period(cluster: SmallCluster) -> No
     signalled = wait_for_sigterm(cluster)
 
     time.sleep(max(0, signalled + LONG_GRACE_S - TOLERANCE_S - time.time()))
-    expect(processes(node, shell_pattern("worker")), "the worker was killed before the end of its grace period")
+    require(processes(node, shell_pattern("worker")), "the worker was killed before the end of its grace period")
     status = cluster.run_once("reckon status")
-    expect(name in status, f"reckon status does not name {name}, which still runs:\n{status}")
-    expect(name in output.partition(KEEP_THEIR_GRACE)[2], f"reckon recover does not say that the pod keeps its grace period:\n{output}")
+    require(name in status, f"reckon status does not name {name}, which still runs:\n{status}")
+    require(name in output.partition(KEEP_THEIR_GRACE)[2], f"reckon recover does not say that the pod keeps its grace period:\n{output}")
 
     expect_end(node, signalled, LONG_GRACE_S)
     until("reckon status to forget the pod", lambda: name not in cluster.run_once("reckon status"), 30)

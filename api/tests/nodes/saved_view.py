@@ -4,8 +4,9 @@ import contextlib
 import time
 from collections.abc import Iterator
 
+from lab.waiting import until
 from outages.application import export, workload
-from outages.machines import Node, until
+from outages.machines import Node
 
 from . import database
 from .case import case

@@ -6,9 +6,10 @@ import struct
 import sys
 import threading
 
-import launcher
+from lab import processes
+from lab.processes import shell
+from lab.waiting import until
 from outages import programs
-from outages.machines import shell, until
 
 from .cluster import SmallCluster
 
@@ -39,7 +40,7 @@ class SlowHost:
             threading.Thread(target=carry, daemon=True).start()
 
         web = ["ip", "netns", "exec", "slow", sys.executable, programs.__file__, "web"]
-        cluster.cleanup.enter_context(launcher.running(cluster.folder / "slow-host.log", *web))
+        cluster.cleanup.enter_context(processes.running(cluster.folder / "slow-host.log", *web))
         until("the slow host", lambda: programs.Client("new", ADDRESS).get())
 
     def carry_requests(self) -> None:

@@ -3,10 +3,12 @@
 import re
 import time
 
+from lab.failure import Failure, require
+from lab.waiting import until
 from outages.application import Json, workload
-from outages.machines import NODE_GRACE_S, Failure, Node, until
+from outages.machines import NODE_GRACE_S, Node
 
-from .case import case, expect
+from .case import case
 from .cluster import SmallCluster, processes, unplugged
 from .manifests import IDLE, claim, claim_volume, shell_pattern, shell_pod
 
@@ -55,7 +57,7 @@ def printed_command_ends_the_wait_for_a_hung_runtime(cluster: SmallCluster) -> N
     print(message)
     cluster.run_once(message[message.index("kubectl ") :])
     expect_start(cluster, "stuck", START_S, other_than=old_pod)
-    expect(node.shell(f"ps -o state= -p {shim}") == "T", "the shim no longer hangs, so this run shows nothing")
+    require(node.shell(f"ps -o state= -p {shim}") == "T", "the shim no longer hangs, so this run shows nothing")
 
 
 @case
@@ -78,7 +80,7 @@ def dead_node_holds_no_pod_after_a_recovery(cluster: SmallCluster) -> None:
     # The list of certificates names every node.
     warnings = [line for line in status.splitlines() if "after the recovery" in line]
     for text in [*messages, *warnings, output]:
-        expect(dead.name not in text, f"{dead.name} is named, although nothing should wait for it:\n{text}")
+        require(dead.name not in text, f"{dead.name} is named, although nothing should wait for it:\n{text}")
 
 
 @case
@@ -98,9 +100,9 @@ def silent_node_holds_a_pod_for_the_node_grace(cluster: SmallCluster) -> None:
         later_status = cluster.run_once("reckon status")
 
     # The server's clock for the wait starts a little before it is ready.
-    expect(waited_s > NODE_GRACE_S - 5, f"the pod started after {waited_s:.0f} s, within the node grace")
+    require(waited_s > NODE_GRACE_S - 5, f"the pod started after {waited_s:.0f} s, within the node grace")
     announcement = f"starts on another node: .*{silent.name}.* ends with the node grace"
-    expect(re.search(announcement, output), f"reckon recover does not name the wait:\n{output}")
+    require(re.search(announcement, output), f"reckon recover does not name the wait:\n{output}")
     wait = f"have not said what they run: .*{silent.name}"
-    expect(re.search(wait, status), f"reckon status does not name the wait:\n{status}")
-    expect(not re.search(wait, later_status), f"reckon status names a wait that is over:\n{later_status}")
+    require(re.search(wait, status), f"reckon status does not name the wait:\n{status}")
+    require(not re.search(wait, later_status), f"reckon status names a wait that is over:\n{later_status}")

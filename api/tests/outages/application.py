@@ -9,11 +9,13 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import launcher
+from lab import processes
+from lab.processes import shell
+from lab.waiting import until
 
 from . import programs
 from .cluster import Cluster
-from .machines import OUTSIDE, shell, until
+from .machines import OUTSIDE
 
 Json = dict[str, Any]
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
@@ -152,7 +154,7 @@ def deploy(cluster: Cluster) -> None:
     # Operations crash this container.
     apply(cluster, workload("DaemonSet", "worker", python_pod(folder, "worker")))
     node_ports = [f"web.nodeport@{node.name}=nodeport:{node.ip}" for node in cluster.nodes]
-    cluster.cleanup.enter_context(launcher.running(folder / "outside.log", sys.executable, programs.__file__, "ask", f"{folder}/app/requests", *node_ports))
+    cluster.cleanup.enter_context(processes.running(folder / "outside.log", sys.executable, programs.__file__, "ask", f"{folder}/app/requests", *node_ports))
     until("the application", lambda: is_rolled_out(cluster))
     for name in DATABASES:
         query(cluster, name, "create table if not exists rows (id text primary key)")

@@ -9,9 +9,13 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
+from lab.failure import Failure
+from lab.processes import shell
+from lab.waiting import until
+
 from . import record
 from .cluster import Cluster
-from .machines import Failure, Node, shell, until
+from .machines import Node
 
 LATENESS_S = 8
 HANG_S = 30

@@ -10,10 +10,15 @@ import time
 from pathlib import Path
 from typing import Any
 
-import launcher
+from lab import clusters
+from lab.failure import Failure
+from lab.https import Connection
+from lab.machines import create_lan
+from lab.processes import shell
+from lab.waiting import PATIENCE_S, until
 
 from . import programs
-from .machines import OUTSIDE, PATIENCE_S, Failure, Node, Server, shell, until
+from .machines import OUTSIDE, Node, Server
 
 
 def serve_outside_names(listener: socket.socket) -> None:
@@ -45,7 +50,7 @@ class Cluster:
         until("the first server's files", lambda: shell(f"cd {first.data}; cp -v agent-token admin.kubeconfig pki/recovery.key {self.folder}"))
         for server in self.servers:
             shell(f"cd {self.folder}; sed 's|server: .*|server: https://{server.ip}:6443|' admin.kubeconfig >{server.name}.kubeconfig")
-        self.tls = launcher.client_tls(self.folder / "admin.kubeconfig")
+        self.tls = clusters.client_tls(self.folder / "admin.kubeconfig")
         self.join(*self.servers[1:])
         for node in self.nodes:
             node.boot()
@@ -57,9 +62,8 @@ class Cluster:
         Path(shutil.copy(self.program, self.folder / "reckon.new")).replace(self.folder / "reckon")
 
     def create_network(self) -> None:
-        shell("ip route delete default; ip link add lan address 02:00:00:00:01:00 type bridge; ip link set lan up")
-        for address in [OUTSIDE, *(server.ip for server in self.servers)]:
-            shell(f"ip address add {address}/24 dev lan")
+        create_lan(OUTSIDE, *(server.ip for server in self.servers))
+        shell("ip route delete default")
         (self.folder / "resolv.conf").write_text(f"nameserver {OUTSIDE}\n")
         listener = socket.socket(type=socket.SOCK_DGRAM)
         listener.bind((OUTSIDE, 53))
@@ -69,13 +73,12 @@ class Cluster:
     def request(self, path: str, body: object = None, may_repeat: bool = True) -> tuple[http.client.HTTPResponse, str]:
         """Passes over servers that are down, as a load balancer does. Without `may_repeat`, at most one server gets the request."""
         for server in self.servers:
-            connection = http.client.HTTPSConnection(server.ip, 6443, timeout=12, context=self.tls)
+            connection = Connection(f"{server.ip}:6443", self.tls, limit_s=12)
             is_sent = False
             with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
-                connection.connect()
+                connection.https.connect()
                 is_sent = True
-                connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, {"Content-Type": "application/json"})
-                response = connection.getresponse()
+                response = connection.open("POST" if body else "GET", path, body)
                 if response.status != 503:
                     return response, response.read().decode()
             if is_sent and not may_repeat:

@@ -4,10 +4,11 @@ import contextlib
 import threading
 from collections.abc import Iterator
 
+from lab.failure import Failure
+
 from . import application
 from .application import Json
 from .cluster import Cluster
-from .machines import Failure
 
 GROUP = "shop.test"
 RESOURCE = f"databases.{GROUP}"

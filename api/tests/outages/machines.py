@@ -12,40 +12,13 @@ import uuid
 from collections.abc import Callable
 from pathlib import Path
 
-import launcher
+from lab import processes
+from lab.machines import Namespaces, plug_in
+from lab.processes import child_of, shell
+from lab.waiting import until
 
 OUTSIDE = "10.0.0.100"
 NODE_GRACE_S = 20
-PATIENCE_S = 240
-
-
-class Failure(Exception):
-    """A command failed, or a wait ran out."""
-
-
-def shell(script: str, stdin: str = "", *prefix: str) -> str:
-    done = subprocess.run([*prefix, "bash", "-ec", script], input=stdin, text=True, capture_output=True, timeout=2 * PATIENCE_S, check=False)
-    if done.returncode:
-        raise Failure(f"{script}: {done.stdout}{done.stderr}")
-    return done.stdout.strip()
-
-
-def until(what: str, test: Callable[[], object], seconds: float = PATIENCE_S) -> None:
-    deadline = time.monotonic() + seconds
-    cause = ""
-    while time.monotonic() < deadline:
-        try:
-            if test():
-                return
-        except (Failure, OSError) as error:
-            cause = f": {error}"
-        time.sleep(0.5)
-    raise Failure(f"timed out waiting for {what}{cause}")
-
-
-def child_of(process: subprocess.Popen[bytes]) -> int:
-    until("a child process", lambda: shell(f"pgrep -P {process.pid}"))
-    return int(shell(f"pgrep -P {process.pid}"))
 
 
 class Server:
@@ -62,7 +35,7 @@ class Server:
         self.flags = flags or self.flags
         command = f"""{self.folder}/reckon server --name={self.name} --listen={self.ip}:6443 --advertise={self.ip}:6443
             --data-dir={self.data} --archive=file://{self.folder}/archive --node-grace={NODE_GRACE_S}s"""
-        running = launcher.running(self.folder / f"{self.name}.log", *command.split(), *self.flags, stop_with=signal.SIGKILL)
+        running = processes.running(self.folder / f"{self.name}.log", *command.split(), *self.flags, stop_with=signal.SIGKILL)
         self.process = self.cleanup.enter_context(running)
 
     def wait_until_ready(self) -> None:
@@ -70,7 +43,7 @@ class Server:
 
     def stop(self, number: int = signal.SIGKILL) -> None:
         self.process.send_signal(number)
-        self.process.wait(launcher.STOP_LIMIT_S)
+        self.process.wait(processes.STOP_LIMIT_S)
         self.cleanup.close()
 
     def erase(self) -> None:
@@ -91,22 +64,19 @@ class Node:
         self.cleanup = contextlib.ExitStack()
 
     def spawn(self, *command: str) -> subprocess.Popen[bytes]:
-        return self.cleanup.enter_context(launcher.running(self.folder / f"{self.name}.log", *command, stop_with=signal.SIGKILL))
+        return self.cleanup.enter_context(processes.running(self.folder / f"{self.name}.log", *command, stop_with=signal.SIGKILL))
 
     def shell(self, script: str) -> str:
-        return shell(script, "", *self.enter)
+        return shell(script, "", *self.machine.enter)
 
     def boot(self) -> None:
-        self.machine = self.spawn("unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child", "bash", "-c", "sleep infinity & wait")
-        self.init = child_of(self.machine)
-        self.enter = f"nsenter --target {self.init} --net --mount --uts --pid".split()
-        shell(f"ip link add {self.name} type veth peer name eth0 address {self.mac} netns {self.init}; ip link set {self.name} master lan up")
+        self.machine = Namespaces(self.folder / f"{self.name}.log", self.cleanup)
+        plug_in(self.name, self.machine.init, self.machine.enter, self.ip, gateway=OUTSIDE, mac=self.mac)
         self.shell(f"""mount -t tmpfs tmpfs /run
             for path in /var/log/pods /var/log/containers /var/lib/kubelet /var/lib/cni /etc/cni/net.d; do
                 mkdir -p $path {self.data}-disk$path; mount --bind {self.data}-disk$path $path
             done
-            echo {uuid.uuid4()} >/run/boot; mount --bind /run/boot /proc/sys/kernel/random/boot_id; mount --make-rshared /
-            ip link set lo up; ip address add {self.ip}/24 dev eth0; ip link set eth0 up; ip route add default via {OUTSIDE}""")
+            echo {uuid.uuid4()} >/run/boot; mount --bind /run/boot /proc/sys/kernel/random/boot_id; mount --make-rshared /""")
         self.start_agent()
 
     def start_agent(self) -> None:
@@ -115,11 +85,11 @@ class Node:
         servers = ",".join(f"https://10.0.0.{number}:6443" for number in (1, 2, 3))
         command = f"""{self.folder}/reckon agent --name={self.name} --server={servers} --token-file={self.folder}/agent-token
             --data-dir={self.data} --images={self.folder}/images --resolv-conf={self.folder}/resolv.conf"""
-        self.agent = self.spawn(*self.enter, *command.split(), *self.flags)
+        self.agent = self.spawn(*self.machine.enter, *command.split(), *self.flags)
 
     def stop_agent(self, number: int = signal.SIGTERM) -> None:
         os.kill(child_of(self.agent), number)
-        self.agent.wait(launcher.STOP_LIMIT_S)
+        self.agent.wait(processes.STOP_LIMIT_S)
 
     def restart_agent(self, number: int = signal.SIGTERM, pause_s: float = 0) -> None:
         self.stop_agent(number)
@@ -134,8 +104,7 @@ class Node:
         with self.cleanup:
             ids = re.findall(r"reckon([0-9a-f]{8})", self.shell("ip -o link show type bridge"))
             shell(f"ip link delete {self.name}")
-            os.kill(self.init, signal.SIGKILL)
-            self.machine.wait()
+            self.machine.power_off()
         roots = [root for each in ids for depth in ("", "*/") for root in glob.glob(f"/sys/fs/cgroup/{depth}reckon-{each}")]
         for root in roots:
             for cgroup, _, _ in os.walk(root, topdown=False):

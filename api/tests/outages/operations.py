@@ -8,9 +8,13 @@ import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from lab.failure import Failure
+from lab.processes import shell
+from lab.waiting import until
+
 from . import application, record
 from .cluster import Cluster
-from .machines import NODE_GRACE_S, Failure, Node, Server, shell, until
+from .machines import NODE_GRACE_S, Node, Server
 from .shapes import Shape, node_of, shared_pod, shared_pods
 
 PARTS = {"web": "Web tier", "egress": "Calls to the outside", "database": "Single database", "webhook": "API writes"}

@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.failure import Failure
+
 from . import application
 from .cluster import Cluster
-from .machines import Failure
 from .programs import REQUEST_TIMEOUT_S
 
 # A client that is silent for longer has stalled. A resolver repeats a lost query after 5 s, and a webhook's call may take 10.

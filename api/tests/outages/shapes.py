@@ -3,10 +3,12 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.waiting import until
+
 from . import application, database_operator
 from .application import Json
 from .cluster import Cluster
-from .machines import Node, until
+from .machines import Node
 
 RESOURCES = {"stateful_set": "statefulsets.apps", "deployment": "deployments.apps", "operator": database_operator.RESOURCE}
 ACCESS_MODES = {"read_write_once": "ReadWriteOnce", "read_write_once_pod": "ReadWriteOncePod"}

@@ -11,11 +11,14 @@ from pathlib import Path
 from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-import launcher
-from http_client import Connection
+from lab import clusters, processes
+from lab.failure import Failure, require
+from lab.https import Connection
+from lab.waiting import until
 
 # The released membership has this port.
 PORT = 27443
+LIMIT_S = 60
 REVISION_FIELDS = {"revision", "revisions", "first", "changeRevision", "objectRevision", "lastRevision", "searchedTo", "round", "world", "at", "from", "to", "after", "undone"}
 
 
@@ -31,13 +34,13 @@ class Session(contextlib.ExitStack):
         self.records: list[tuple[str, Any, list[str]]] = []
 
     def spawn(self, command: str, *flags: str) -> None:
-        self.enter_context(launcher.running(self.folder / f"{command}.out", self.program, command, *flags))
+        self.enter_context(processes.running(self.folder / f"{command}.out", self.program, command, *flags))
 
     def start(self) -> None:
         # The nodes have no agents and must stay ready. A busy machine must not cause an election.
         flags = ["--agents=0", f"--api-port={PORT}", "--disk-reserve=104857600", "--node-grace=1h", "--election-timeout=1500ms"]
         self.spawn("up", f"--data-dir={self.folder}", f"--archive=file://{self.folder}/archive", *flags)
-        self.tls = launcher.client_tls(self.folder / "admin.kubeconfig")
+        self.tls = clusters.client_tls(self.folder / "admin.kubeconfig")
         for name in ["ca.crt", "ca.key"]:
             self.aliases[(self.folder / "pki" / name).read_text()] = f"<{name}>"
 
@@ -61,7 +64,16 @@ class Session(contextlib.ExitStack):
         return answer
 
     def wait(self, request: str, is_ready: Callable[[Any], Any]) -> Any:
-        return until(lambda: self.send(request), lambda answer: answer[0] == 200 and is_ready(answer[1]))[1]
+        answer: Any = None
+
+        def is_answered() -> bool:
+            nonlocal answer
+            code, answer = self.send(request)
+            require(code == 200 and is_ready(answer), f"{code} {answer}")
+            return True
+
+        until(request, is_answered, LIMIT_S, tolerated=(Failure,))
+        return answer
 
     def record(self, request: str, body: Any = None, *, by_type: str = "", user: str = "", value: Any = "") -> Any:
         """`value` fills a `{}` in the request. Of the fields in `by_type`, each `NAME` or `PARENT.NAME`, only the type is recorded."""
@@ -74,13 +86,13 @@ class Session(contextlib.ExitStack):
         """The revision fills the `{}`. The request is repeated if the cluster wrote meanwhile, as it does to record an access."""
         position = len(self.records)
 
-        def attempt() -> tuple[int, int]:
+        def is_recorded_without_a_write() -> bool:
             del self.records[position:]
             before = self.do("GET revision")["revision"]
             self.record(request, value=before)
-            return before, self.do("GET revision")["revision"]
+            return bool(before == self.do("GET revision")["revision"])
 
-        until(attempt, lambda revisions: revisions[0] == revisions[1])
+        until("a moment without a write", is_recorded_without_a_write, LIMIT_S, tolerated=())
 
     def answers(self) -> dict[str, Any]:
         events = self.do(f"GET events?from={self.last_released + 1}&limit=1000")["items"]
@@ -114,11 +126,3 @@ class Session(contextlib.ExitStack):
             if hours > -0.1:
                 return f"<in {round(hours)} h, as {re.sub('[0-9]', '0', text)}>"
         return text
-
-
-def until(look: Callable[[], Any], is_ready: Callable[[Any], Any]) -> Any:
-    deadline = time.monotonic() + 60
-    while not is_ready(seen := look()):
-        assert time.monotonic() < deadline, f"timed out at: {seen}"
-        time.sleep(0.2)
-    return seen

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
-from http_client import Connection
+from lab.https import Connection
 
 from .objects import (
     BULK,

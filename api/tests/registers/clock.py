@@ -3,7 +3,7 @@
 import glob
 from pathlib import Path
 
-from outages.machines import Failure
+from lab.failure import Failure
 
 LIBRARY = "/usr/lib/*/faketime/libfaketimeMT.so.1"
 

@@ -6,9 +6,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import launcher
-from http_client import Connection, Response
-from outages.machines import Failure, shell, until
+from lab import clusters
+from lab.failure import Failure
+from lab.https import Connection, Response
+from lab.machines import create_lan
+from lab.processes import shell
+from lab.waiting import until
 
 from .objects import revision_of
 from .server import Server, check_running
@@ -27,14 +30,14 @@ class Cluster:
         self.cleanup = cleanup
         self.members: list[Server] = []
         self.machines = 0
-        shell("ip link add lan address 02:00:00:00:01:00 type bridge; ip address add 10.0.0.254/24 dev lan; ip link set lan up")
+        create_lan("10.0.0.254")
 
         first = self.add_machine(program)
         first.flags = [*flags, "--init"]
         first.start()
         until("the first server's files", lambda: shell(f"cd {first.data}; cp -v server-token admin.kubeconfig pki/recovery.key {folder}"))
         (first.data / "pki/recovery.key").unlink()
-        self.tls = launcher.client_tls(folder / "admin.kubeconfig")
+        self.tls = clusters.client_tls(folder / "admin.kubeconfig")
         self.wait_until_voter(first)
         self.members.append(first)
 

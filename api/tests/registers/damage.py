@@ -5,7 +5,8 @@ import signal
 import time
 from pathlib import Path
 
-from outages.machines import Failure, until
+from lab.failure import Failure
+from lab.waiting import until
 
 from .cluster import Cluster
 from .server import Server

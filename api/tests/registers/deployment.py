@@ -2,8 +2,9 @@
 
 import functools
 
-from http_client import MERGE_PATCH
-from outages.machines import Failure, until
+from lab.failure import Failure
+from lab.https import MERGE_PATCH
+from lab.waiting import until
 
 from .cluster import RECOVERY_LIMIT_S, Cluster
 from .server import Server

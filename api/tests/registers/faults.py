@@ -8,7 +8,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from outages.machines import Failure, until
+from lab.failure import Failure
+from lab.waiting import until
 
 from .cluster import RECOVERY_LIMIT_S
 from .damage import FileType, damage_and_replace

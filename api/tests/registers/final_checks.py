@@ -5,7 +5,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from outages.machines import Failure, until
+from lab.failure import Failure
+from lab.waiting import until
 
 from .cluster import RECOVERY_LIMIT_S, Cluster
 from .objects import COLLECTIONS, collection_of

@@ -3,7 +3,7 @@
 import itertools
 import time
 
-from outages.machines import Failure
+from lab.failure import Failure
 
 from .cluster import Cluster
 from .server import Server, kill

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from http_client import NO_RESPONSE
+from lab.https import NO_RESPONSE
 
 from .objects import Collection, Labels, Version
 

@@ -6,8 +6,10 @@ import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 
-import launcher
-from outages.machines import Failure, shell
+from lab import processes
+from lab.failure import Failure
+from lab.machines import plug_in
+from lab.processes import shell
 
 from .clock import WallClock
 
@@ -27,19 +29,19 @@ class Server:
         self.cleanup = contextlib.ExitStack()
         self.enter = ["nsenter", f"--net=/run/netns/{self.name}"]
 
-        shell(f"ip netns add {self.name}; ip link add {self.name} type veth peer name eth0 netns {self.name}; ip link set {self.name} master lan up")
-        shell(f"ip link set lo up; ip address add {self.ip}/24 dev eth0; ip link set eth0 up", "", *self.enter)
+        shell(f"ip netns add {self.name}")
+        plug_in(self.name, self.name, self.enter, self.ip)
         self.firewall("add table ip faults; add chain ip faults input { type filter hook input priority 0; }")
 
     def start(self) -> None:
         command = f"""{self.program} server --name={self.name} --data-dir={self.data} --listen={self.address} --advertise={self.address}
             --archive=file://{self.data.parent}/archive"""
-        running = launcher.running(self.log, *self.enter, *self.clock.command_prefix(), *command.split(), *self.flags, stop_with=signal.SIGKILL)
+        running = processes.running(self.log, *self.enter, *self.clock.command_prefix(), *command.split(), *self.flags, stop_with=signal.SIGKILL)
         self.process: subprocess.Popen[bytes] = self.cleanup.enter_context(running)
 
     def stop(self, number: int = signal.SIGKILL) -> None:
         self.process.send_signal(number)
-        self.process.wait(launcher.STOP_LIMIT_S)
+        self.process.wait(processes.STOP_LIMIT_S)
         self.cleanup.close()
 
     def has_exited(self) -> bool:

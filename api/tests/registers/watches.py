@@ -7,7 +7,8 @@ import threading
 from collections.abc import Callable, Iterator
 from urllib.parse import quote
 
-from outages.machines import PATIENCE_S, Failure
+from lab.failure import Failure
+from lab.waiting import PATIENCE_S
 
 from .cluster import Cluster
 from .objects import BULK, COLLECTIONS, Labels, revision_of, version_of

@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 
-from outages.machines import until
+from lab.waiting import until
 
 from .client import Client, Shared
 from .cluster import RECOVERY_LIMIT_S, Cluster

@@ -1,6 +1,7 @@
 """Three servers and simulated nodes on this machine, and a client for them."""
 
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -10,15 +11,16 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
-import launcher
+from lab import clusters, processes, waiting
 
 SERVERS = range(3)
 FIRST_PORT = 26543
 Json = dict[str, Any]
+wait_until = functools.partial(waiting.until, seconds=600, tolerated=())
 
 
 class Cluster:
@@ -26,7 +28,7 @@ class Cluster:
         self.folder = folder
         self.cleanup = cleanup
         self.kubeconfig = folder / "admin.kubeconfig"
-        self.tls = launcher.client_tls(self.kubeconfig)
+        self.tls = clusters.client_tls(self.kubeconfig)
         self.connections: dict[tuple[int, int], tuple[http.client.HTTPSConnection, float]] = {}
 
     def connect(self, server: int) -> http.client.HTTPSConnection:
@@ -61,7 +63,7 @@ class Cluster:
         arguments[arguments.index("--follow-parent") + 1] = str(os.getpid())
 
         os.kill(pid, signal.SIGKILL)
-        self.cleanup.enter_context(launcher.running(self.folder / "simulated-nodes.log", program, *arguments))
+        self.cleanup.enter_context(processes.running(self.folder / "simulated-nodes.log", program, *arguments))
 
     def resident_mb(self) -> list[int]:
         statuses = [pathlib.Path(f"/proc/{self.pid(server)}/status").read_text() for server in SERVERS]
@@ -72,16 +74,8 @@ class Cluster:
 def start(program: str, nodes: int) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as folder:
         flags = ["--agents=0", f"--simulated-nodes={nodes}", f"--api-port={FIRST_PORT}", "--no-restart"]
-        with launcher.up(program, pathlib.Path(folder), *flags), contextlib.ExitStack() as cleanup:
+        with clusters.up(program, pathlib.Path(folder), *flags), contextlib.ExitStack() as cleanup:
             yield Cluster(pathlib.Path(folder), cleanup)
-
-
-def wait_until(what: str, holds: Callable[[], bool], seconds: float = 600) -> None:
-    deadline = time.monotonic() + seconds
-    while not holds():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"{what}: not within {seconds} s")
-        time.sleep(0.5)
 
 
 def pod_template(app: str) -> Json:

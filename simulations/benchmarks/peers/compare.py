@@ -7,7 +7,7 @@ Reckon has three servers. A ratio above 1 means that Reckon is better.
 import argparse, contextlib, json, os, pathlib, statistics, subprocess, sys, tempfile, time
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
-import launcher
+from lab import clusters
 import leader_loss
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -80,7 +80,7 @@ def kubernetes(folder):
 
 @contextlib.contextmanager
 def reckon(folder, program):
-    with launcher.up(str(program), folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h", "--no-restart"):
+    with clusters.up(str(program), folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h", "--no-restart"):
         yield [file.read_text().strip() for file in folder.glob("server-*.pid")]
 
 

@@ -13,7 +13,7 @@ import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
 
-import launcher
+from lab import clusters, processes
 
 LOAD_S = 45
 KILL_AFTER_S = 5
@@ -53,7 +53,7 @@ def kubernetes_leader(folder: Path, pids: list[int], cleanup: contextlib.ExitSta
         command = command_of(pid)
         program = Path(command[0]).name
         if program in ("kube-controller-manager", "kube-scheduler"):
-            cleanup.enter_context(launcher.running(folder / f"standby-{program}.log", *command, "--secure-port=0"))
+            cleanup.enter_context(processes.running(folder / f"standby-{program}.log", *command, "--secure-port=0"))
             leading.append(pid)
         elif program == "etcd" and is_etcd_leader(pid):
             leading.append(pid)
@@ -63,7 +63,7 @@ def kubernetes_leader(folder: Path, pids: list[int], cleanup: contextlib.ExitSta
 
 
 def reckon_leader(folder: Path, pids: list[int]) -> Leader:
-    tls = launcher.client_tls(folder / "admin.kubeconfig")
+    tls = clusters.client_tls(folder / "admin.kubeconfig")
     urls = {pid: f"https://{flag_of(pid, '--listen')}" for pid in pids}
     leading = []
     for pid, url in urls.items():

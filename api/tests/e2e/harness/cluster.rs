@@ -396,7 +396,7 @@ pub fn run(command: &mut Command, input: &str) -> Output {
 }
 
 /// The first of ten free ports, below those that the kernel gives to outgoing connections. An abstract socket reserves them among all
-/// tests until this process ends, also while their server is down. `launcher.py` follows the same convention.
+/// tests until this process ends, also while their server is down. `lab/processes.py` follows the same convention.
 pub fn free_ports() -> u16 {
     let reserve = |first: u16| {
         let name = SocketAddr::from_abstract_name(format!("reckon-test-ports-{first}")).ok()?;

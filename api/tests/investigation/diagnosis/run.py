@@ -17,7 +17,7 @@ import tempfile
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -28,6 +28,15 @@ from typing import Any
 
 import yaml  # type: ignore[import-untyped]
 
+sys.path.append(str(Path(__file__).resolve().parents[2]))
+from lab import processes
+from lab.failure import Failure
+from lab.machines import require_isolation
+from lab.waiting import holds_within, until
+
+LIMIT_S = 480
+# Many cases poll at once, each with kubectl.
+PAUSE_S = 12
 HERE = Path(__file__).resolve().parent
 IMAGE = "reckon.local/box:1"
 # The changes whose harm the objects show.
@@ -105,7 +114,7 @@ class Shell:
     def must(self, command: str, user: str = "admin", stdin: str = "") -> str:
         code, output = self.run(command, user, stdin)
         if code:
-            raise RuntimeError(output.strip())
+            raise Failure(output.strip())
         return output
 
     def holds(self, command: str) -> bool:
@@ -128,15 +137,6 @@ class Webhook(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
-
-
-def eventually(condition: Callable[[], object], seconds: int = 480) -> bool:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(12)
-    return True
 
 
 def merge(old: Any, new: Any) -> Any:
@@ -181,8 +181,8 @@ def stage(case: Case, shell: Shell, undo: bool) -> dict[str, str]:
     objects = merge({f"Namespace/{namespace}": {"apiVersion": "v1"}} | app, case.setup)
     manifests = "\n".join(manifest(key, body) for key, body in sorted(objects.items(), key=lambda item: "pod" in item[1]))
     shell.add_user(author)
-    if not (eventually(lambda: shell.run(apply, "deployer", manifests)[0] == 0, 120) and eventually(lambda: shell.holds(f"{APP_WORKS} && {case.works}"))):
-        raise RuntimeError("the application never worked")
+    if not (holds_within(120, lambda: shell.run(apply, "deployer", manifests)[0] == 0, PAUSE_S) and holds_within(LIMIT_S, lambda: shell.holds(f"{APP_WORKS} && {case.works}"), PAUSE_S)):
+        raise Failure("the application never worked")
     time.sleep(10)
     shell.must(NOISE_BEFORE, "bystander")
     before = shell.must("reckon why -n $NS deployment/front")
@@ -197,8 +197,8 @@ def stage(case: Case, shell: Shell, undo: bool) -> dict[str, str]:
     shell.must(NOISE_AFTER, "bystander")
     shell.must(case.then, "bystander")
     look = f"kubectl get pods,events; kubectl describe {case.ask}; kubectl logs -l app --all-containers --prefix --ignore-errors --tail=12"
-    if not eventually(lambda: not shell.holds(case.works) and re.search(case.sign, shell.run(look, quiet=True)[1])):
-        raise RuntimeError("the fault never showed")
+    if not holds_within(LIMIT_S, lambda: not shell.holds(case.works) and re.search(case.sign, shell.run(look, quiet=True)[1]), PAUSE_S):
+        raise Failure("the fault never showed")
     time.sleep(30)
     shell.run(f"{look}; date -u +%FT%TZ")
 
@@ -213,9 +213,9 @@ def stage(case: Case, shell: Shell, undo: bool) -> dict[str, str]:
     def repair(command: str, seconds: int = 180) -> str:
         if shell.run(command)[0]:
             return "refused"
-        if not eventually(lambda: shell.holds(case.works), seconds):
+        if not holds_within(seconds, lambda: shell.holds(case.works), PAUSE_S):
             return "no-repair"
-        return "relapses" if case.lasts and eventually(lambda: not shell.holds(case.works), case.lasts) else "repairs"
+        return "relapses" if case.lasts and holds_within(case.lasts, lambda: not shell.holds(case.works), PAUSE_S) else "repairs"
 
     if undo:
         printed = re.search(r"^Undo: +(reckon [\w ./=-]+)", answers[case.ask], re.MULTILINE)
@@ -231,7 +231,7 @@ def run_case(path: Path, variables: dict[str, str], logs: Path, undo: bool) -> d
     shell = Shell(logs / f"{path.stem}.log", variables)
     try:
         result = stage(Case(**yaml.safe_load(Template(path.read_text()).safe_substitute(variables))), shell, undo)
-    except RuntimeError as error:
+    except Failure as error:
         print(f"{path.stem}: {error}", file=sys.stderr)
         result = {"why": "not-staged"}
     shell.run("kubectl get pods,events; kubectl delete namespace $NS --wait=false")
@@ -252,20 +252,15 @@ def cluster(logs: Path) -> Iterator[dict[str, str]]:
     # Names that no longer resolve in the cluster are not forwarded to the host's name server.
     Path("resolv.conf").write_text("nameserver 127.0.0.1\n")
     script = "mount --bind resolv.conf /etc/resolv.conf && mount --make-rshared / && exec reckon up --data-dir=data --servers=1 --node-grace=5m"
-    command = ["unshare", "--mount", "sh", "-c", script]
-    with (logs / "up.log").open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as up:
-        try:
-            if not eventually(lambda: shell.holds("test -f $KUBECONFIG && kubectl wait node/agent-1 --for=condition=Ready")):
-                raise RuntimeError("the cluster did not start")
-            shell.add_user("deployer")
-            shell.add_user("bystander")
-            yield {
-                "WEBHOOK_URL": f"https://127.0.0.1:{webhook.server_port}/",
-                "WEBHOOK_CA": base64.b64encode(Path("webhook.crt").read_bytes()).decode(),
-            }
-            shell.run(f"reckon export >'{logs}/history.jsonl'")
-        finally:
-            up.terminate()
+    with processes.running(logs / "up.log", "unshare", "--mount", "sh", "-c", script):
+        until("the cluster", lambda: shell.holds("test -f $KUBECONFIG && kubectl wait node/agent-1 --for=condition=Ready"), LIMIT_S)
+        shell.add_user("deployer")
+        shell.add_user("bystander")
+        yield {
+            "WEBHOOK_URL": f"https://127.0.0.1:{webhook.server_port}/",
+            "WEBHOOK_CA": base64.b64encode(Path("webhook.crt").read_bytes()).decode(),
+        }
+        shell.run(f"reckon export >'{logs}/history.jsonl'")
 
 
 def reaches_scores(results: dict[Path, dict[str, str]]) -> bool:
@@ -289,6 +284,8 @@ def main() -> int:
     parser.add_argument("--logs", type=Path, help="the directory for each case's commands and their output")
     parser.add_argument("--no-undo", action="store_true", help="do not try the repairs")
     options = parser.parse_args()
+    require_isolation()
+
     paths = [path.resolve() for path in options.cases or sorted(HERE.glob("*/*.yaml"))]
     os.environ["PATH"] = f"{options.reckon.resolve().parent}:{os.environ['PATH']}"
     logs = (options.logs or Path(tempfile.mkdtemp(prefix="diagnosis-"))).resolve()

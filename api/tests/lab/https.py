@@ -1,4 +1,4 @@
-"""The HTTPS client that the Python tests share. `launcher.client_tls` gives the TLS context for a kubeconfig."""
+"""An HTTPS connection to one server. `clusters.client_tls` gives the TLS context for a kubeconfig."""
 
 import contextlib
 import http.client

@@ -1,0 +1,1 @@
+"""The harness of the Python tests: processes, clusters, machines, HTTPS and waiting."""
