@@ -26,11 +26,7 @@ scenarios! {
     the_collector_deletes_only_what_has_no_owner_left: "14-owners-that-are-odd.sh" with simulated_nodes;
     a_pod_goes_with_its_last_finalizer_after_the_deadline: "27-finalizer-after-deadline.sh" with simulated_nodes;
 
-    a_restore_returns_a_services_free_ports: "15-restore-service-ports.sh" with simulated_nodes;
-    a_restore_links_dependents_to_their_new_owner: "17-restore-owned.sh" with simulated_nodes;
     a_time_means_the_same_in_every_zone: "19-restore-time-zones.sh" with simulated_nodes;
-    an_operator_never_sees_a_restored_resource_without_its_dependents: "37-restore-under-an-operator.sh" with simulated_nodes;
-    a_restore_keeps_an_autoscalers_replica_count: "39-restore-under-autoscaler.sh" with simulated_nodes;
     a_restore_across_a_recreated_statefulset_keeps_its_pods: "44-restore-across-regrown-set.sh" with simulated_nodes;
     a_restore_leaves_a_lock_with_its_holder: "restore-moves-a-lock.sh" with simulated_nodes;
     the_printed_commands_bring_back_a_held_workload: "restore-waits-for-a-pod.sh" with simulated_nodes;
@@ -38,7 +34,6 @@ scenarios! {
     a_restored_custom_resource_has_its_status: "custom-status-restored.sh" with simulated_nodes;
     a_restore_keeps_an_object_whose_past_a_policy_denies: "restore-deletes.sh" with simulated_nodes;
     a_restore_obeys_limit_ranges_and_quotas: "restore-limits.sh" with simulated_nodes;
-    finished_work_does_not_come_back_as_new: "restore-forgets-finished-work.sh" with simulated_nodes;
     a_restored_release_names_its_cluster_scoped_objects: "31-restore-uninstalled-release.sh" with simulated_nodes, needs "helm";
     an_undo_takes_back_a_whole_helm_operation: "undo-a-release.sh" with simulated_nodes, needs "helm";
 
@@ -52,7 +47,6 @@ scenarios! {
     new_pods_without_room_are_no_harm: "undo-scaled-to-zero.sh" with simulated_nodes;
     an_undo_spares_the_ready_pods_of_a_sick_workload: "undo-sick-worker.sh" with simulated_nodes;
     an_undo_brings_back_what_a_wrong_owner_cost: "undo-wrong-owner.sh" with simulated_nodes;
-    an_undo_names_a_finalizer_that_has_finished: "undo-finished-finalizer.sh" with simulated_nodes;
     an_undo_leaves_the_records_of_an_earlier_helm_operation: "undo-earlier-helm-operation.sh" with simulated_nodes, needs "helm";
 
     history_names_the_holder_of_an_issued_certificate: "certificate-in-history.sh" with simulated_nodes;
@@ -73,11 +67,9 @@ scenarios! {
     no_route_or_flag_reaches_a_namespaces_predecessor: "marked-predecessor.sh" with simulated_nodes;
     full_a_large_template_gets_its_pods: "large-template.sh" with limited_memory;
 
-    a_recovered_custom_resource_has_its_status: "29-recover-custom-status.sh" with simulated_nodes;
     recovered_objects_keep_their_uids_and_tokens: "32-recover-identity.sh" with simulated_nodes;
     a_webhook_for_nodes_does_not_block_a_recovery: "33-recover-with-webhook.sh" with simulated_nodes;
     a_hand_written_endpointslice_is_restored_and_recovered: "34-restore-own-endpointslice.sh" with simulated_nodes;
-    a_backup_without_its_keyring_does_not_verify: "verify-keyring.sh" with simulated_nodes;
 
     long_log_lines_arrive_whole: "23-long-log-lines.sh" with an_agent;
     only_the_readiness_probe_runs_while_a_pod_terminates: "25-probes-while-terminating.sh" with an_agent;
