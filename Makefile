@@ -32,7 +32,7 @@ unexport RUSTFLAGS
 WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb) && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 &&
 COMMA := ,
 WAIVED := $(subst $(COMMA), ,$(RECKON_SKIP))
-RELEASES := 0_6=6ac9190b 0_5=e0069305 0_4=e1447dfc 0_3=ba7ad3fa 0_2=242065c4 0_1=b235368
+RELEASES := 0_6=6ac9190b
 WITH_RELEASED := $(if $(filter released,$(WAIVED)),,for release in $(RELEASES); do \
 	program=$$(packaging/build-commit "$$(cut -d= -f2 <<<"$$release")") || exit; export "RECKON_RELEASED_$${release%=*}=$$program"; done &&)
 WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)

@@ -206,7 +206,7 @@ def run(folder: Path, program: Path, released: Path) -> None:
 def main() -> str | None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("reckon", type=Path)
-    parser.add_argument("released", type=Path, help="the program of release 0.5 or later")
+    parser.add_argument("released", type=Path, help="the program of the last release")
     arguments = parser.parse_args()
     require_isolation()
 

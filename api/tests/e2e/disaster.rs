@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::{Value, json};
 
@@ -436,45 +436,5 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
         );
         cluster.kubectl(&["--kubeconfig", &old_kubeconfig, "get", "configmap", "kept"]);
         cluster.stop();
-    }
-}
-
-/// The CA's files do not keep the released program from reading the history.
-#[test]
-#[ignore = "long"]
-fn full_release_0_1_restores_a_backup_that_has_the_ca() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
-        return;
-    };
-    // 0.1 reads format level 2.
-    let cluster = Cluster::start(Options {
-        agents: 0,
-        simulated_nodes: 0,
-        flags: &["--servers", "1", "--max-level", "2"],
-    });
-    let [backups, passphrase, data_dir] =
-        ["backups", "passphrase", "released"].map(|name| text(&cluster.path(name)));
-    let url = &format!("file://{backups}");
-    fs::write(&passphrase, "secret").unwrap();
-    cluster.kubectl(&["create", "configmap", "kept"]);
-    cluster.reckon_json(&[
-        "backup",
-        "create",
-        "--to",
-        url,
-        "--include-ca",
-        "--passphrase-file",
-        &passphrase,
-    ]);
-    for command in [
-        &["backup", "verify"][..],
-        &["restore", "--data-dir", &data_dir],
-    ] {
-        let output = Command::new(&released)
-            .args(command)
-            .args(["--from", url])
-            .output()
-            .unwrap();
-        assert!(output.status.success(), "{}", said_by(&output));
     }
 }

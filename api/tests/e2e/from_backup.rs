@@ -204,51 +204,6 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
     );
 }
 
-/// A new base leaves the archive readable by 0.1, as long as the log's level is.
-#[test]
-#[ignore = "long"]
-fn full_release_0_1_reads_an_archive_with_a_new_base() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
-        return;
-    };
-    let cluster = one_server(&["--max-level", "2"]);
-    let url = format!("file://{}", cluster.path("backup").display());
-    let by_release = |arguments: &[&str]| -> Value {
-        let mut command = Command::new(&released);
-        command.env("KUBECONFIG", cluster.kubeconfig());
-        let output = run(command.args(arguments).args(["-o", "json"]), "");
-        assert!(output.status.success(), "{}", said_by(&output));
-        serde_json::from_slice(&output.stdout).unwrap()
-    };
-    by_release(&["backup", "create", "--to", &url]);
-    cluster.kubectl(&["create", "configmap", "a"]);
-    let written = cluster.reckon_json(&["backup", "create", "--to", &url, "--new-base"]);
-    cluster.kubectl(&["create", "configmap", "b"]);
-    let end = by_release(&["backup", "create", "--to", &url]);
-    assert_eq!(
-        by_release(&["backup", "verify", "--from", &url])["ok"],
-        true
-    );
-    let directory = |name: &str| cluster.path(name).display().to_string();
-    let old = by_release(&["restore", "--from", &url, "--data-dir", &directory("old")]);
-    let new = cluster.reckon_json(&[
-        "recover",
-        "--without-nodes",
-        "--from",
-        &url,
-        "--data-dir",
-        &directory("new"),
-    ]);
-    assert_eq!(
-        (&old["beforeDigest"], &new["beforeDigest"]),
-        (&end["digest"], &end["digest"])
-    );
-    assert!(
-        new["base"].is_u64() && new["base"] == written["base"],
-        "{new}"
-    );
-}
-
 #[test]
 #[ignore = "system"]
 fn commands_read_on_into_the_backup_of_an_ancestor() {

@@ -29,37 +29,6 @@ fn full_a_recovered_pod_waits_for_a_silent_node() {
     passes("outage_judge.py", &[reckon(), "recovery_with_silent_node"]);
 }
 
-/// Each round has a cluster and a network of its own, because two writers can ruin the database.
-#[test]
-#[ignore = "long"]
-fn full_the_judge_finds_the_faults_of_0_5() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_5") else {
-        return;
-    };
-    let judge = format!("{TESTS}/outage_judge.py");
-    let two_writers = "two PostgreSQL servers ran on one volume";
-
-    for (round, finding) in [
-        ("failover+late_server", two_writers),
-        ("deletion_undone+deployment+long_grace", two_writers),
-        (
-            "recovery+long_grace+dead_node",
-            "node node-3 has not said what it runs",
-        ),
-    ] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut command = Command::new(format!("{TESTS}/../../.ci/isolated"));
-        command.args(["--root", "python3", "-B", &judge, &released, round]);
-        let output = run(command.env("TMPDIR", folder.path()), "");
-
-        let said = said_by(&output);
-        assert!(
-            !output.status.success() && said.contains("FAILED") && said.contains(finding),
-            "{round}: {said}"
-        );
-    }
-}
-
 #[test]
 fn the_manual_has_the_declared_costs() {
     let judge = format!("{TESTS}/outage_judge.py");

@@ -31,24 +31,7 @@ fn full_requests_are_linearizable_under_every_fault() {
 #[test]
 #[ignore = "long"]
 fn full_requests_are_linearizable_during_an_upgrade_of_0_6() {
-    check_upgrade("RECKON_RELEASED_0_6");
-}
-
-#[test]
-#[ignore = "long"]
-fn full_requests_are_linearizable_during_an_upgrade_of_0_5() {
-    check_upgrade("RECKON_RELEASED_0_5");
-}
-
-#[test]
-#[ignore = "long"]
-fn full_requests_are_linearizable_during_an_upgrade_of_0_4() {
-    check_upgrade("RECKON_RELEASED_0_4");
-}
-
-/// `variable` names the released program.
-fn check_upgrade(variable: &str) {
-    let Some(released) = prerequisites::build("released", variable) else {
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_6") else {
         return;
     };
     passes(SCRIPT, &[reckon(), "--seed=2", "--upgrade-from", &released]);

@@ -1,4 +1,4 @@
-//! A running cluster of each release is upgraded one process at a time, and no pod restarts. The own API answers as the releases did.
+//! A running cluster of the last release is upgraded one process at a time, and no pod restarts. The own API answers as that release did.
 
 mod load;
 mod page;
@@ -18,13 +18,9 @@ use crate::script::passes;
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
-#[derive(Clone, Copy, PartialEq)]
+/// The releases whose running clusters can be upgraded.
+#[derive(Clone, Copy)]
 enum Release {
-    V0_1,
-    V0_2,
-    V0_3,
-    V0_4,
-    V0_5,
     V0_6,
 }
 
@@ -37,11 +33,6 @@ impl Release {
     /// As `reckon upgrade status` shows it.
     fn name(self) -> &'static str {
         match self {
-            Self::V0_1 => "0.1",
-            Self::V0_2 => "0.2",
-            Self::V0_3 => "0.3.0",
-            Self::V0_4 => "0.4.0",
-            Self::V0_5 => "0.5.0",
             Self::V0_6 => "0.6.0",
         }
     }
@@ -49,11 +40,6 @@ impl Release {
     /// The highest format level that it reads.
     fn level(self) -> u64 {
         match self {
-            Self::V0_1 => 2,
-            Self::V0_2 => 5,
-            Self::V0_3 => 7,
-            Self::V0_4 => 8,
-            Self::V0_5 => 9,
             Self::V0_6 => 10,
         }
     }
@@ -62,31 +48,7 @@ impl Release {
 #[test]
 #[ignore = "system"]
 fn every_field_of_the_own_api_is_as_in_0_6() {
-    passes("own_api/check.py", &["0.6", reckon()]);
-}
-
-#[test]
-#[ignore = "system"]
-fn every_field_of_the_own_api_is_as_in_0_5() {
-    passes("own_api/check.py", &["0.5", reckon()]);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_every_field_of_the_own_api_is_as_in_0_4() {
-    passes("own_api/check.py", &["0.4", reckon()]);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_every_field_of_the_own_api_is_as_in_0_3() {
-    passes("own_api/check.py", &["0.3", reckon()]);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_every_field_of_the_own_api_is_as_in_0_2() {
-    passes("own_api/check.py", &["0.2", reckon()]);
+    passes("own_api/check.py", &[reckon()]);
 }
 
 #[test]
@@ -114,42 +76,12 @@ fn full_a_cluster_of_0_6_is_upgraded_one_process_at_a_time() {
     upgrade(Release::V0_6);
 }
 
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_5_is_upgraded_one_process_at_a_time() {
-    upgrade(Release::V0_5);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_4_is_upgraded_one_process_at_a_time() {
-    upgrade(Release::V0_4);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_3_is_upgraded_one_process_at_a_time() {
-    upgrade(Release::V0_3);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_2_is_upgraded_one_process_at_a_time() {
-    upgrade(Release::V0_2);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_1_is_upgraded_one_process_at_a_time() {
-    upgrade(Release::V0_1);
-}
-
 fn upgrade(release: Release) {
     let Some(released) = &release.program() else {
         return;
     };
     let cluster = Networked::new(&[SERVERS, NODES].concat());
-    let [a, b] = start_released(&cluster, release, released, |_| released.to_owned());
+    let [a, b] = start_released(&cluster, released, |_| released.to_owned());
     commands_work(&cluster, reckon());
     let status = json_of(&cluster, "upgrade status");
     for list in ["servers", "agents"] {
@@ -175,7 +107,7 @@ fn upgrade(release: Release) {
         } else {
             cluster.start_agent(name, reckon(), &[]);
         }
-        secret_is_shared(&cluster, release, name);
+        secret_is_shared(&cluster, name);
         // Both programs go on starting pods.
         for node in &NODES[..2] {
             cluster.run_pod(&pod(&format!("after-{name}-on-{node}"), node));
@@ -185,6 +117,7 @@ fn upgrade(release: Release) {
 
     versions_become(&cluster, release, [true; 3]);
     commands_work(&cluster, released);
+    command(&cluster, reckon(), "upgrade finish");
     wait::until("the newest format level", 60, || {
         let level = level(&cluster);
         (level == u64::from(eventstore::MAX_SUPPORTED_VERSION))
@@ -205,11 +138,7 @@ fn upgrade(release: Release) {
         "--field-selector=reason=PodCIDRCollision",
     ];
     let names = "--output=jsonpath={.items[*].involvedObject.name}";
-    let colliding = match release {
-        Release::V0_1 => "node-1 node-3",
-        _ => "",
-    };
-    becomes("the nodes with a collision", colliding, || {
+    becomes("the nodes with a collision", "", || {
         cluster.hosts.kubectl(&[&events[..], &[names]].concat())
     });
 
@@ -240,33 +169,25 @@ fn upgrade(release: Release) {
     assert_eq!(self::containers(&cluster), containers);
 }
 
-/// Returns the addresses of the pods `a` on the first node and `b` on the second. With 0.1, the third node has the first one's
-/// pod CIDR, as two of its agents can choose. From 0.2 on, Secrets are encrypted. `program` gives what starts a host's process.
+/// Returns the addresses of the pods `a` on the first node and `b` on the second. Secrets are encrypted.
+/// `program` gives what starts a host's process.
 fn start_released(
     cluster: &Networked,
-    release: Release,
     released: &str,
     program: impl Fn(&str) -> String,
 ) -> [String; 2] {
-    if release != Release::V0_1 {
-        let key = cluster.hosts.path("secrets.key");
-        succeed(
-            Command::new(released).args(["secrets", "new-key"]).arg(key),
-            "",
-        );
-    }
+    let key = cluster.hosts.path("secrets.key");
+    succeed(
+        Command::new(released).args(["secrets", "new-key"]).arg(key),
+        "",
+    );
     for name in SERVERS {
         cluster.start_server(name, &program(name));
     }
-    for name in &NODES[..2] {
+    for name in NODES {
         cluster.start_agent(name, &program(name), &[]);
         cluster.wait_for_node(name);
     }
-    if release == Release::V0_1 {
-        cluster.write("node-3", "data/cni/subnet", &pod_cidrs(cluster)[0]);
-    }
-    cluster.start_agent("node-3", &program("node-3"), &[]);
-    cluster.wait_for_node("node-3");
 
     let secret = [
         "create",
@@ -276,15 +197,11 @@ fn start_released(
         "--from-literal=password=hunter2",
     ];
     cluster.hosts.kubectl(&secret);
-    let [mut a, mut b, mut c] =
+    let [mut a, mut b, c] =
         [("a", 0), ("b", 1), ("c", 2)].map(|(name, node)| pod(name, NODES[node]));
     a["spec"]["volumes"] = json!([{"name": "login", "secret": {"secretName": "login"}}]);
     a["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "login", "mountPath": "/secret"}]);
     b["spec"]["containers"][0]["ports"] = json!([{"containerPort": 8080, "hostPort": 9090}]);
-    if release == Release::V0_1 {
-        // It ignored this field, and a new agent refuses to start such a pod.
-        c["spec"]["hostUsers"] = json!(false);
-    }
     cluster.run_pod(&c);
     let addresses = [cluster.run_pod(&a), cluster.run_pod(&b)];
     let expose = ["expose", "pod", "b", "--port=80", "--target-port=8080"];
@@ -357,12 +274,14 @@ fn commands_work(cluster: &Networked, program: &str) {
     }
 }
 
-/// A server before 0.3 reports neither its version nor its commit.
 fn versions_become(cluster: &Networked, release: Release, upgraded: [bool; 3]) {
-    let expected = upgraded.map(|is_upgraded| match (is_upgraded, release) {
-        (true, _) => json!([env!("CARGO_PKG_VERSION"), true]),
-        (false, Release::V0_1 | Release::V0_2) => json!([null, false]),
-        (false, _) => json!([release.name(), true]),
+    let expected = upgraded.map(|is_upgraded| {
+        let version = if is_upgraded {
+            env!("CARGO_PKG_VERSION")
+        } else {
+            release.name()
+        };
+        json!([version, true])
     });
     for line in ["status", "member list"] {
         becomes(line, &json!(expected).to_string(), || {
@@ -375,7 +294,7 @@ fn versions_become(cluster: &Networked, release: Release, upgraded: [bool; 3]) {
 }
 
 /// Every server reads the Secrets that the first and the last one write, whichever program each runs.
-fn secret_is_shared(cluster: &Networked, release: Release, step: &str) {
+fn secret_is_shared(cluster: &Networked, step: &str) {
     for writer in ["server-1", "server-3"] {
         let name = format!("after-{step}-by-{writer}");
         let create = format!("--context {writer} create secret generic {name} --from-literal=k=v");
@@ -385,9 +304,7 @@ fn secret_is_shared(cluster: &Networked, release: Release, step: &str) {
             assert_eq!(cluster.eventually(&Vec::from_iter(get.split(' '))), "dg==");
         }
     }
-    if release != Release::V0_1 {
-        let status = json_of(cluster, "secrets status");
-        assert_eq!(status["state"], "on", "{status}");
-        assert_eq!(status["unencryptedSecrets"], 0, "{status}");
-    }
+    let status = json_of(cluster, "secrets status");
+    assert_eq!(status["state"], "on", "{status}");
+    assert_eq!(status["unencryptedSecrets"], 0, "{status}");
 }

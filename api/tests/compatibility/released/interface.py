@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that a program still has every command and flag of the releases: interface.py RECKON [--print]."""
+"""Checks that a program still has every command and flag of the last release: interface.py RECKON [--print]."""
 import pathlib, re, subprocess, sys
 
 

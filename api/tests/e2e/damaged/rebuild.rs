@@ -373,38 +373,3 @@ fn full_the_check_keeps_to_its_rate_and_continues_after_kill_9() {
     });
     cluster.stop();
 }
-
-#[test]
-#[ignore = "long"]
-fn full_a_damaged_leader_among_servers_of_0_2_hands_over_and_asks_for_an_upgrade() {
-    let Some(program) = prerequisites::build("released", "RECKON_RELEASED_0_2") else {
-        return;
-    };
-    let mut cluster = prepare(&[&CHECKED[..], &["--max-level=5", "--no-restart"]].concat());
-    cluster.up();
-    let old = OldVersion::write(&cluster);
-    let _released = [2, 3].map(|number| {
-        let name = format!("server-{number}");
-        cluster.kill_9(&[&name]);
-        wait::until("it to be gone", 10, || {
-            cluster.pid(&name).map_or(Ok(()), Err)
-        });
-        let server = Process::start_first_with(&program, &cluster, number, &name);
-        cluster.wait_until_serving(number);
-        server
-    });
-    cluster.lead("server-1");
-    old.damage(&cluster, 1);
-    let parts = [
-        "server-2 runs an earlier release",
-        "Upgrade the other servers",
-    ];
-    wait_for_warning(&cluster, 1, &parts);
-    wait::until("another leader", 30, || match cluster.leader() {
-        leader if leader == "server-1" => Err(leader),
-        _ => Ok(()),
-    });
-    put(&cluster, "afterwards", "short");
-    old.check_readable(&cluster, 2);
-    cluster.stop();
-}

@@ -23,13 +23,9 @@ impl Process {
 
     /// As `reckon up` starts one of three first members.
     pub fn start_first(cluster: &Cluster, number: u16, folder: &str) -> Self {
-        Self::start_first_with(reckon(), cluster, number, folder)
-    }
-
-    pub fn start_first_with(program: &str, cluster: &Cluster, number: u16, folder: &str) -> Self {
         let address = |number: u16| format!("127.0.0.1:{}", cluster.port + number - 1);
         let members = [1, 2, 3].map(|number| format!("server-{number}={}", address(number)));
-        let mut command = cluster.member(program, "server", &format!("server-{number}"), folder);
+        let mut command = cluster.member(reckon(), "server", &format!("server-{number}"), folder);
         command.args([
             "--listen",
             &address(number),

@@ -262,7 +262,7 @@ fn a_restored_or_recovered_directory_starts_with_the_usual_command() {
 #[test]
 #[ignore = "long"]
 fn full_servers_join_a_cluster_that_a_released_server_leads() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_6") else {
         return;
     };
     let mut site = Site::new();

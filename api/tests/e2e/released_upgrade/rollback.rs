@@ -11,37 +11,13 @@ use crate::harness::cluster::{reckon, run, said_by};
 use crate::harness::networked::{Networked, becomes, pod};
 use crate::harness::wait;
 
-/// Under the load, this many writes make enough snapshots for RocksDB to compact, which 0.2 and 0.3 do in different styles.
+/// Under the load, this many writes make enough snapshots for RocksDB to compact.
 const WRITES_TO_COMPACT: usize = 1_200;
 
 #[test]
 #[ignore = "long"]
 fn full_a_cluster_of_0_6_is_upgraded_rolled_back_and_finished() {
     upgrade_and_roll_back(Release::V0_6);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_5_is_upgraded_rolled_back_and_finished() {
-    upgrade_and_roll_back(Release::V0_5);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_4_is_upgraded_rolled_back_and_finished() {
-    upgrade_and_roll_back(Release::V0_4);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_3_is_upgraded_rolled_back_and_finished() {
-    upgrade_and_roll_back(Release::V0_3);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
-    upgrade_and_roll_back(Release::V0_2);
 }
 
 fn upgrade_and_roll_back(release: Release) {
@@ -59,7 +35,7 @@ fn upgrade_and_roll_back(release: Release) {
     let settings = format!("archive = '{archive}'\nsnapshot-log-bytes = '128Ki'\n");
     let page = Page::install(&cluster, &released, &settings);
     let unit = |name: &str| page.unit(name);
-    let [a, b] = start_released(&cluster, release, &released, unit);
+    let [a, b] = start_released(&cluster, &released, unit);
     cluster.hosts.apply(&only_a_reaches_b().to_string());
     let before = containers(&cluster);
     let load = Load::start(&cluster);
@@ -75,11 +51,8 @@ fn upgrade_and_roll_back(release: Release) {
     };
 
     status_becomes("OLD OLD OLD OLD OLD OLD", "upgradeServers");
-    if release == Release::V0_2 {
-        finish_is_refused(&cluster, "a release before 0.3");
-    }
     page.follow("1. Back up");
-    // The page's other way to set the flag, which 0.2 refuses.
+    // The page's other way to set the flag.
     page.use_configuration_key("server-3");
     page.follow_on("2. Upgrade the servers", &SERVERS[..1]);
     status_becomes("NEW OLD OLD OLD OLD OLD", "upgradeServers");

@@ -19,18 +19,6 @@ fn full_servers_of_0_6_send_and_receive_snapshots() {
     exchange_snapshots(Release::V0_6);
 }
 
-#[test]
-#[ignore = "long"]
-fn full_servers_of_0_5_send_and_receive_snapshots() {
-    exchange_snapshots(Release::V0_5);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_servers_of_0_4_send_and_receive_snapshots() {
-    exchange_snapshots(Release::V0_4);
-}
-
 fn exchange_snapshots(release: Release) {
     let Some(old) = &release.program() else {
         return;

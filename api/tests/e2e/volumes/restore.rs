@@ -7,7 +7,6 @@ use nix::sys::signal::Signal;
 use super::*;
 use crate::fork::Fork;
 use crate::harness::cluster::{reckon, said_by};
-use crate::harness::process::Process;
 
 fn revision(cluster: &Cluster) -> String {
     let list = cluster.kubectl(&["get", "--raw", "/api/v1/namespaces"]);
@@ -261,27 +260,5 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     cluster.kubectl(&["delete", "pod/kept", "pvc/kept"]);
     wait_until_gone(&cluster, &kept.0);
     assert!(!kept.1.exists() && later.1.join("file").exists());
-    cluster.stop();
-}
-
-#[test]
-#[ignore = "long"]
-fn full_a_released_agent_starts_no_pod_that_has_a_claim() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
-        return;
-    };
-    let mut cluster = with_agent(&["--no-restart"]);
-    stop_agent(&cluster);
-    apply(&cluster, &[claim("old"), pod("old")]);
-    let agent = Process::agent(&released, &cluster, &[]);
-    wait_for_event(&cluster, "old", "this kind of volume is not supported");
-    becomes(&cluster, "pod/old", "{.status.phase}", "Pending");
-    drop(agent);
-
-    // The upgraded agent takes over.
-    cluster.stop();
-    cluster.up();
-    shell(&cluster, "old", "touch /data/file");
-    assert!(directory_of(&cluster, "old").join("file").exists());
     cluster.stop();
 }

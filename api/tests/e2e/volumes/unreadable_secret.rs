@@ -6,19 +6,9 @@ use super::*;
 use crate::harness::cluster::reckon;
 use crate::harness::process::Process;
 
-/// `reckon up` gives these to an agent, each with a value.
-const FLAGS_SINCE_0_3: [&str; 2] = ["--tls-cert-file", "--tls-private-key-file"];
-
 /// Ends a member, and starts `program` with its arguments. `stop` is sent on drop.
 fn replace(cluster: &Cluster, member: &str, program: &str, stop: Signal) -> Process {
-    let mut arguments = cluster.stop_member(member);
-    while program != reckon()
-        && let Some(at) = arguments
-            .iter()
-            .position(|it| FLAGS_SINCE_0_3.contains(&it.as_str()))
-    {
-        arguments.drain(at..at + 2);
-    }
+    let arguments = cluster.stop_member(member);
     cluster
         .start_member(member, program, &arguments)
         .on_drop(stop)
@@ -78,7 +68,7 @@ fn full_a_lost_key_stops_only_the_pods_that_need_a_secret() {
 #[test]
 #[ignore = "long"]
 fn full_a_lost_key_stops_only_those_pods_of_a_released_agent() {
-    if let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_2") {
+    if let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_6") {
         lose_the_key(&released);
     }
 }
