@@ -25,20 +25,17 @@ export PATH := $(CACHE)/bin:$(subst $(CACHE)/bin:,,$(PATH))
 # Each test runs in its package's folder.
 override RECKON_REFERENCE := $(abspath $(RECKON_REFERENCE))
 export RECKON_REFERENCE
+override E2E := $(abspath $(E2E))
+override AGNHOST := $(abspath $(AGNHOST))
+override SAMPLE_APISERVER := $(abspath $(SAMPLE_APISERVER))
+export E2E AGNHOST SAMPLE_APISERVER
 # It would override what .cargo/config.toml sets.
 unexport RUSTFLAGS
 
 # Development builds link the RocksDB that `configure` chooses. Release builds compile it for the target CPU.
 WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb) && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 &&
-COMMA := ,
-WAIVED := $(subst $(COMMA), ,$(RECKON_SKIP))
-RELEASES := 0_6=6ac9190b
-WITH_RELEASED := $(if $(filter released,$(WAIVED)),,for release in $(RELEASES); do \
-	program=$$(packaging/build-commit "$$(cut -d= -f2 <<<"$$release")") || exit; export "RECKON_RELEASED_$${release%=*}=$$program"; done &&)
-WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)
 FETCH := .ci/fetch >/dev/null
 END_TO_END := .ci/tests --locked --run-ignored all --test e2e
-SEEDS := (test(=seeds::full_a_hundred_seeds_pass) | test(=full_a_thousand_consensus_seeds_pass) | test(/^injected_bugs::full_.*_is_caught/))
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
 # PGO=1 gives the profile-guided build to every target that uses a release build.
@@ -49,8 +46,8 @@ CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-gitops test-differential test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint lint-without-clippy audit fuzz exchanges \
-	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
+.PHONY: help up demo test test-system check-tiers verify simulate test-gitops guest quick build build-tests tools lint lint-without-clippy audit fuzz \
+	release release-pgo package node-image package-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
 help:
@@ -71,27 +68,14 @@ help:
 	@echo
 	@echo "More tests:"
 	@echo "  make test-system       run the tests of whole servers, containers, networks, the browser and real clients; needs root"
-	@echo "  make test-full         lint, all tests, and the long suites: 100 seeds, the rolling upgrade, the packages"
-	@echo "  make test-console      test the web console in Chromium"
-	@echo "  make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
-	@echo "  make test-release      run the end-to-end tests on the release build"
-	@echo "  make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
-	@echo "  make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
+	@echo "  make verify            run every check that has no result on this commit; takes hours, and can be stopped (ARGS=--help: a part)"
 	@echo "  make check-platforms   type-check the client for macOS, and both programs for arm64 Linux"
 	@echo "  make audit             check the dependencies against the security advisories; needs the internet"
 	@echo
 	@echo "Simulations, judges and fuzzing:"
 	@echo "  make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
-	@echo "  make test-seeds        run 100 seeds of the simulation, its injected bugs and 1,000 consensus seeds, optimised (RECKON_SEEDS=from..to: others)"
-	@echo "  make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
 	@echo "  make test-gitops       make mistakes under real Argo CD, and judge the advice of why and undo (ARGS: seeds or names)"
 	@echo "  make fuzz              fuzz each parser for five minutes (ARGS='yaml cel': only these)"
-	@echo
-	@echo "Comparisons with Kubernetes:"
-	@echo "  make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
-	@echo "  make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
-	@echo "  make test-differential compare the controllers, the scheduler and the API with real Kubernetes, on new seeds (ARGS: cases)"
-	@echo "  make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see api/tests/conformance/README.md)"
 	@echo
 	@echo "Releases:"
 	@echo "  make release           build the program for production, target/release/reckon"
@@ -136,49 +120,24 @@ test-system: build-tests
 check-tiers: configure
 	@.ci/tiers
 
-test-full: build-tests
-	@$(FETCH) traefik prometheus patroni kubelet haproxy weed azurite-blob containerd-2 python-grpc
-	@make lint
-	@cargo check --locked --package reckon
-	@cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
-	@.ci/tests --locked --package reckon-benchmarks
-	@$(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --locked --run-ignored all --profile full -E 'not $(SEEDS)'
-	@make test-seeds
-
-test-seeds: configure
+verify: sudo configure
 	@$(FETCH) nextest
-	@.ci/tests --locked --package reckon-simulations --test simulations --package reckon-consensus-simulation --test seeds --cargo-profile seeds --run-ignored all --profile full -E '$(SEEDS)'
+	@.ci/verify $(ARGS)
 
 simulate: configure
 	@cargo build --locked --profile seeds --package reckon
 	@$(CARGO_TARGET_DIR)/seeds/reckon simulate $(or $(ARGS),--budget 10m)
-
-test-outages: build packages-run packages-test sudo
-	@$(FETCH) kubectl containerd postgres
-	@.ci/isolated --root python3 -u api/tests/outage_judge.py $(RECKON) $(ARGS)
 
 test-gitops: build packages-run packages-test sudo
 	@[ -n "$(RECKON_REFERENCE)" ] || { echo "RECKON_REFERENCE must name the folder that has manifests/argo-cd"; exit 1; }
 	@$(FETCH) kubectl argocd kube-apiserver etcd
 	@.ci/isolated python3 -u api/tests/gitops_judge.py $(RECKON) $(RECKON_REFERENCE)/manifests $(ARGS)
 
-test-differential: build packages-run sudo
-	@$(FETCH) kubectl kube-apiserver etcd
-	@.ci/isolated api/tests/differential/judge.py $(RECKON) --out $(CARGO_TARGET_DIR)/differences.jsonl $(ARGS)
-
-test-host: packages-run packages-test node-image
+# What the tests in an emulated Debian need: its image, and the packages to install there.
+guest: packages-run packages-test node-image
 	@$(FETCH) kubectl qemu
 	@[ $(CACHE)/guest/base.img -nt api/tests/host/guest ] || $(SUDO) env RECKON_CACHE=$(CACHE) api/tests/host/guest build
-	@for test in $(or $(ARGS),run wireguard compose); do .ci/isolated --root env PACKAGES=$(CARGO_TARGET_DIR)/packages api/tests/host/$$test $(RELEASE); done
-
-test-upgrade: build tools
-	@$(WITH_RELEASED) $(END_TO_END) --profile full $(or $(ARGS),released_upgrade::)
-
-test-console: build tools
-	@api/tests/console tests $(RECKON)
-
-compatibility: build tools
-	@$(END_TO_END) --success-output immediate compatibility::
+	@echo $(CARGO_TARGET_DIR)/packages
 
 # With the package `reckon` selected too, the dependencies have the same features as in `make test`. Its end-to-end tests run
 # kubectl-reckon, which cargo builds only for that package's own tests.
@@ -229,13 +188,6 @@ target:
 clean:
 	rm -rf $(CARGO_TARGET_DIR)
 
-exchanges: build packages-run sudo
-	@.ci/isolated api/tests/compatibility/exchanges $(RECKON)
-
-# Variables on make's command line reach the script through its environment.
-conformance: release packages-run packages-test packages-conformance sudo
-	@api/tests/conformance/run $(RELEASE)
-
 SECONDS_EACH := 300
 fuzz: configure
 	@simulations/fuzz/run $(SECONDS_EACH) $(ARGS)
@@ -249,8 +201,8 @@ release: packages-build packages-release packages-run kubebench target sudo
 	@$(WITH_RELEASE_ROCKSDB) packaging/release-pgo
 endif
 
-release-pgo test-release-pgo: %-pgo:
-	@make $* PGO=1
+release-pgo:
+	@make release PGO=1
 
 # With only this package selected, cargo builds none of the server's dependencies. These two targets need nothing that macOS lacks.
 client: $(if $(filter Linux,$(shell uname -s)),target)
@@ -272,13 +224,6 @@ node-image: package packages-host sudo
 package-arm64: packages-build packages-arm64 target
 	@program=$$(packaging/build-arm64) && packaging/build "$$program" $(CARGO_TARGET_DIR)/packages
 	@packaging/checksums $(CARGO_TARGET_DIR)/packages
-
-test-arm64: package-arm64 packages-run sudo
-	@for deb in $(CARGO_TARGET_DIR)/packages/*_arm64.deb; do dpkg-deb --field $$deb Depends | grep -v arm64 || { echo "$$deb depends on a cross-build's package"; exit 1; }; done
-	@$(FETCH) kubectl && .ci/isolated api/tests/compatibility/arm64 $(CARGO_TARGET_DIR)/arm64/aarch64-unknown-linux-gnu/release/reckon
-
-test-release: release client tools
-	@RECKON_PROGRAM=$(RELEASE) RECKON_CLIENT=$(CLIENT) $(END_TO_END) --profile system
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
 bench bench-kubernetes: release kubebench packages-run packages-test sudo

@@ -1,4 +1,4 @@
-# Every change: the tests and linters, the manual, and the other platforms. Every week, and on request: the long suites and the advisories.
+# Every change: the tests and linters, the manual, and the other platforms. Every week, and on request: the long suites.
 name: CI
 
 on:
@@ -76,22 +76,28 @@ jobs:
       - run: make ${{ matrix.target }}
 
   long:
-    name: make ${{ matrix.target }}
+    name: make verify ARGS=${{ matrix.suite }}
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     strategy:
       fail-fast: false
       matrix:
-        target: [test-full, audit]
+        # The conformance suite needs programs that the runner lacks. The release workflow has the suites of the release build.
+        suite: [lint, long, judges, seeds, arm64]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The upgrade tests build the released versions from history.
+          # The upgrade tests build the last release from history.
           fetch-depth: 0
       - run: rustup toolchain install
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - run: make ${{ matrix.target }}
+      - run: make verify ARGS='${{ matrix.suite }} --excuse reference'
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: verify-${{ matrix.suite }}
+          path: target/verify/

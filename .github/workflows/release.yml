@@ -1,4 +1,4 @@
-# A tag such as v0.3.0 builds the packages of every platform, and attaches them to a draft release, which a maintainer publishes.
+# A tag such as v0.3.0 runs the checks, builds the packages of every platform, and attaches them to a draft release, which a maintainer publishes.
 name: Release
 
 on:
@@ -25,18 +25,31 @@ jobs:
             { echo "the tag $GITHUB_REF_NAME is not the version in Cargo.toml" >&2; exit 1; }
 
   test:
+    name: make verify ARGS=${{ matrix.suite }}
     needs: version
+    strategy:
+      fail-fast: false
+      matrix:
+        # The conformance suite needs programs that the runner lacks, and the guest's image needs a Debian machine.
+        suite: [lint, unit, system, long, judges, seeds, release, endurance, arm64]
     runs-on: ubuntu-24.04
-    timeout-minutes: 330
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade tests build the last release from history.
+          fetch-depth: 0
       - run: rustup toolchain install
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - run: make test-release PGO=1
+      - run: make verify PGO=1 ARGS='${{ matrix.suite }} --excuse reference'
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: verify-${{ matrix.suite }}
+          path: target/verify/
 
   package:
     name: make ${{ matrix.target }} on ${{ matrix.runner }}
@@ -85,6 +98,7 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
+          pattern: packages-*
           path: artifacts
       # Both Linux jobs build the chart, under one name.
       - name: Collect the packages and their checksums

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Does things to a cluster, and judges each by what an application sees: `make test-outages`. Run it under `.ci/isolated --root`.
+"""Does things to a cluster, and judges each by what an application sees. Run it under `.ci/isolated --root`.
 
 A round is one operation, or two that overlap, with a shape of the database and some circumstances. A seed draws a pair, and all else that is not
 named. Without a seed, a round has only what is named, and the first shape of each kind.
@@ -213,6 +213,7 @@ def main() -> str | None:
     parser = argparse.ArgumentParser(description=__doc__, epilog=f"Names: {', '.join(NAMES)}")
     parser.add_argument("reckon", type=Path)
     parser.add_argument("rounds", nargs="*", help="a seed, names, or both, joined by + [default: each operation alone, and 40 pairs from new seeds]")
+    parser.add_argument("--part", nargs=2, type=int, default=[1, 1], metavar=("K", "N"), help="play every Nth round, from the Kth on")
     parser.add_argument("--table", action="store_true", help="print the declared costs for the manual")
     arguments = parser.parse_args()
     if arguments.table:
@@ -223,6 +224,10 @@ def main() -> str | None:
         rounds = [draw(word) for word in arguments.rounds or [*OPERATIONS, *map(str, random.sample(range(10**6), 40))]]
     except ImpossibleRound as error:
         parser.error(str(error))
+    part, parts = arguments.part
+    if not 1 <= part <= min(parts, len(rounds)):
+        parser.error(f"--part K N needs a K from 1 to N, and at least K rounds; there are {len(rounds)}")
+    rounds = rounds[part - 1 :: parts]
     require_isolation()
 
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
@@ -240,7 +245,7 @@ def main() -> str | None:
 
     print(coverage(outcomes))
     if remaining := [it.round for it in outcomes if not it.is_passed] + rounds[len(outcomes) :]:
-        complaints.append(f"Repeat the rounds that failed or were not played with: make test-outages ARGS='{' '.join(it.word for it in remaining)}'")
+        complaints.append(f"To repeat the rounds that failed or were not played, name these: {' '.join(it.word for it in remaining)}")
     if complaints:
         return "\n".join(complaints)
     shutil.rmtree(folder)

@@ -218,7 +218,7 @@ mod tests {
         BTreeSet::from_iter((1..101).map(Options::new).map(of)).len()
     }
 
-    /// These are the seeds of `make test-full`.
+    /// These are the seeds of `make verify`.
     #[test]
     fn a_hundred_seeds_draw_every_choice() {
         assert_eq!(distinct(|it| (it.servers, it.sizes)), CLUSTERS.len());

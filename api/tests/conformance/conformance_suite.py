@@ -1,18 +1,22 @@
 """Runs Kubernetes' end-to-end tests, each in a process of its own, and prints the count by SIG.
 
 Without --phase it chooses the tests, and calls itself under ../launcher.py for each phase that has any. [Serial] tests get a cluster
-of their own, because they wait for all that other tests have left behind.
+of their own, because they wait for all that other tests have left behind. So does the test of compaction, whose cluster keeps little history.
 """
 
 import argparse
+import contextlib
 import hashlib
+import itertools
 import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -25,7 +29,35 @@ GRACE_S = 15
 # A process that is still there this long after the timeout is killed.
 KILL_AFTER_S = 4 * GRACE_S
 LISTING_S = 300
-PHASES = ("parallel", "serial")
+# Each phase's further flags for `reckon up`.
+PHASES = {"parallel": "", "serial": "", "compaction": "--history-retention 10s"}
+WRITE_PAUSE_S = 0.1
+
+
+def phase_of(name: str) -> str:
+    if "has been compacted away" in name:
+        return "compaction"
+    return "serial" if "[Serial]" in name else "parallel"
+
+
+@contextlib.contextmanager
+def steady_writes(kubectl: str) -> Iterator[None]:
+    """The horizon moves only by 100 revisions or more, which an idle cluster takes too long to write."""
+    is_over = threading.Event()
+
+    def write() -> None:
+        for count in itertools.count():
+            subprocess.run([kubectl, "annotate", "--overwrite", "namespace", "default", f"writes={count}"], stdout=subprocess.DEVNULL, check=False)
+            if is_over.wait(WRITE_PAUSE_S):
+                return
+
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            yield
+        finally:
+            is_over.set()
+        writer.result()
 
 
 def verdict(code: int, output: str) -> tuple[str, str]:
@@ -174,19 +206,21 @@ def main() -> int:
         return 2
     record = Record(args.logs)
     chosen = record.choose(selected, args.run)
-    phases = {phase: [name for name in chosen if ("[Serial]" in name) == (phase == "serial")] for phase in PHASES}
+    phases = {phase: [name for name in chosen if phase_of(name) == phase] for phase in PHASES}
     if args.phase:
-        run_phase(args, phases[args.phase], usual_s, record)
+        with steady_writes(args.kubectl) if args.phase == "compaction" else contextlib.nullcontext():
+            run_phase(args, phases[args.phase], usual_s, record)
         return 0
 
     print(f"conformance: running {len(chosen)} of {len(usual_s)} tests", flush=True)
     until = time.time() + 60 * args.minutes if args.minutes else float("inf")
     is_complete = True
-    for phase in PHASES:
+    for phase, flags in PHASES.items():
         if phases[phase] and is_complete and time.time() < until:
             command = [str(Path(__file__).resolve().parent.with_name("launcher.py")), "run", args.reckon, sys.executable, *sys.argv, f"--phase={phase}", f"--until={until}"]
             cluster_logs = args.logs / time.strftime(f"cluster-%Y%m%d-%H%M%S-{phase}")
-            is_complete = subprocess.call(command, env=os.environ | {"RECKON_LOGS": str(cluster_logs)}) == 0
+            variables = {"RECKON_LOGS": str(cluster_logs), "RECKON_UP": f"{os.environ['RECKON_UP']} {flags}"}
+            is_complete = subprocess.call(command, env=os.environ | variables) == 0
     record = Record(args.logs)
     text = record.summary(list(usual_s))
     (args.logs / "summary.txt").write_text(text)

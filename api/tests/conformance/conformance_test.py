@@ -55,6 +55,25 @@ class Runner(unittest.TestCase):
         self.assertEqual(run(), (0, "", 0, "4 of 4 passed"))
         self.assertEqual(run("--part=3/2")[:3], (2, "", 0))
 
+    def test_only_the_test_of_compaction_gets_a_retention_and_a_writer(self) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        scripts = {"reckon": RECKON.replace("echo started", 'echo "$*"'), "e2e": E2E, "kubectl": '#!/bin/sh\necho "$1 $KUBECONFIG" >>calls\n'}
+        for name, script in scripts.items():
+            (folder / name).write_text(script)
+            (folder / name).chmod(0o755)
+        (folder / "list").write_text("[sig-x] a\n[sig-x] if it has been compacted away b\n")
+
+        flags = ["--reckon=./reckon", "--e2e=./e2e", "--kubectl=./kubectl", "--list=list", "--logs=.", "--jobs=1", "--timeout=9"]
+        command = [sys.executable, str(Path(__file__).resolve().with_name("conformance_suite.py")), *flags]
+        subprocess.run(command, cwd=folder, env=os.environ | {"RECKON_UP": "--agents 2"}, capture_output=True, check=True)
+
+        self.assertEqual((folder / "ran").read_text(), "ab")
+        clusters = (folder / "clusters").read_text().splitlines()
+        self.assertEqual([it.partition("--agents 2")[2] for it in clusters], ["", " --history-retention 10s"])
+        calls = [it.split() for it in (folder / "calls").read_text().splitlines()]
+        second = [cluster for verb, cluster in calls if verb == "get"][1]
+        self.assertEqual({cluster for verb, cluster in calls if verb == "annotate"}, {second})
+
 
 class Registry(unittest.TestCase):
     def test_each_tag_has_its_own_image_and_others_are_not_found(self) -> None:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Sends the same generated operations to Reckon and to Kubernetes, and compares the results. Run it through `make test-differential`.
+"""Sends the same generated operations to Reckon and to Kubernetes, and compares the results. Run it under `.ci/isolated`.
 
 A case is FAMILY:COUNT for new seeds, or FAMILY=SEED to repeat one. `controllers`, `scheduler` and `requests` stand for their families,
 `sweep` gives each field a bad value, and `faults` checks that the judge notices four injected faults.
@@ -12,6 +12,7 @@ import dataclasses
 import functools
 import itertools
 import json
+import os
 import random
 import sys
 import tempfile
@@ -160,7 +161,8 @@ def main() -> int:
     parser.add_argument("program")
     parser.add_argument("cases", nargs="*", default=DEFAULT)
     parser.add_argument("--jobs", type=int, default=30, help="cases at a time; lower it on a busy machine")
-    parser.add_argument("--out", type=Path, default=Path("/dev/null"), help="gets each failing case with its operations, as a line of JSON")
+    out = Path(os.environ["RECKON_LOGS"], "differences.jsonl") if "RECKON_LOGS" in os.environ else Path(os.devnull)
+    parser.add_argument("--out", type=Path, default=out, help="gets each failing case with its operations, as a line of JSON")
     options = parser.parse_intermixed_args()
     seeds = [seed for word in options.cases if word not in ("sweep", "faults") for seed in seeds_of(word)]
     unknown = {family for family, _ in seeds} - GENERATORS.keys() - set(mutated_requests.FAMILIES)

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::harness::answers::without_search_time;
 use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 
-/// What RECKON_CLIENT names (`make test-release`), or else the one beside the program under test.
+/// What RECKON_CLIENT names (the release build, in `make verify`), or else the one beside the program under test.
 fn client() -> PathBuf {
     let beside = || Path::new(reckon()).with_file_name("kubectl-reckon");
     let path = std::env::var_os("RECKON_CLIENT").map_or_else(beside, PathBuf::from);

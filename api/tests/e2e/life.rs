@@ -1,7 +1,7 @@
 //! Runs of `cluster_life.py`, which follows the manual's pages and rehearses a recovery after each step.
 
 use crate::harness::cluster::reckon;
-use crate::script::passes;
+use crate::script::{long_tests, passes};
 
 const SCRIPT: &str = "cluster_life.py";
 
@@ -23,8 +23,10 @@ fn a_cluster_is_recoverable_after_each_of_its_first_steps() {
     passes(SCRIPT, &[reckon(), "8", "--steps=12"]);
 }
 
-#[test]
-#[ignore = "long"]
-fn full_a_cluster_is_recoverable_all_its_life_in_five_orders() {
-    passes(SCRIPT, &[reckon(), "1", "2", "3", "4", "8"]);
+long_tests! {
+    full_a_cluster_is_recoverable_all_its_life_in_order_1: passes(SCRIPT, &[reckon(), "1"]),
+    full_a_cluster_is_recoverable_all_its_life_in_order_2: passes(SCRIPT, &[reckon(), "2"]),
+    full_a_cluster_is_recoverable_all_its_life_in_order_3: passes(SCRIPT, &[reckon(), "3"]),
+    full_a_cluster_is_recoverable_all_its_life_in_order_4: passes(SCRIPT, &[reckon(), "4"]),
+    full_a_cluster_is_recoverable_all_its_life_in_order_8: passes(SCRIPT, &[reckon(), "8"]),
 }

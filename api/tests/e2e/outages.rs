@@ -1,5 +1,7 @@
 //! Runs of the outage judge, and the page that has its declarations.
 
+mod parts;
+
 use std::process::Command;
 
 use crate::harness::cluster::{reckon, run, said_by};
@@ -27,6 +29,12 @@ fn the_application_stays_up_and_keeps_its_rows() {
 #[ignore = "long"]
 fn full_a_recovered_pod_waits_for_a_silent_node() {
     passes("outage_judge.py", &[reckon(), "recovery_with_silent_node"]);
+}
+
+#[test]
+#[ignore = "system"]
+fn the_judge_names_planted_faults() {
+    passes("outage_judge_test.py", &[]);
 }
 
 #[test]

@@ -93,11 +93,22 @@ fn injected_bugs_are_caught() {
 #[test]
 #[ignore = "long"]
 fn full_a_thousand_consensus_seeds_pass() {
+    check_a_thousand(1);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_thousand_new_consensus_seeds_pass() {
+    check_a_thousand(*seed_runner::new_seeds().start());
+}
+
+fn check_a_thousand(first: u64) {
+    println!("the first seed is {first}");
     let mut rebuilds = 0;
     let mut recoveries = 0;
     let mut redundant = 0;
     let mut lost_servers = 0;
-    let summary = Batch::new(1..=1_000).run(run, |result| match result {
+    let summary = Batch::new(first..=first + 999).run(run, |result| match result {
         Ok(report) => {
             rebuilds += report.rebuilds;
             recoveries += report.recoveries;

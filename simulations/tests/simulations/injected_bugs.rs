@@ -1,4 +1,4 @@
-//! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it. `make test-seeds` runs the long ones.
+//! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it. `make verify` runs the long ones.
 //! `UnfencedSession` needs a rare order of events, which `scenarios/superseded_session.rs` scripts.
 
 use simulations::{InjectedBug, Options, run};

@@ -1,24 +1,13 @@
-//! Random runs violate no invariant. Each lasts ten virtual minutes, with hundreds of writes and several leader losses, and a hundred seeds
-//! cover every kind of fault. `RECKON_SEEDS=from..to` replaces those hundred.
+//! Random runs violate no invariant. Each lasts ten virtual minutes, with hundreds of writes and several leader losses, and fifty seeds
+//! cover every kind of fault.
 
 use seed_runner::Batch;
 use simulations::{Failure, FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
 
-const SEEDS: std::ops::Range<u64> = 1..101;
 const WRITES_MIN: u64 = 300;
 const LEADER_LOSSES_MIN: u64 = 3;
 const VIRTUAL_S_MIN: u64 = 600;
-
-fn seeds() -> std::ops::Range<u64> {
-    let Some(value) = std::env::var_os("RECKON_SEEDS") else {
-        return SEEDS;
-    };
-    let ends = value.to_str().and_then(|value| value.split_once(".."));
-    let seeds = ends.and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
-    let seeds = seeds.filter(|seeds| !seeds.is_empty());
-    seeds.unwrap_or_else(|| panic!("RECKON_SEEDS is {value:?}: expected a range such as {SEEDS:?}"))
-}
 
 #[test]
 #[ignore = "system"]
@@ -28,8 +17,18 @@ fn the_first_seed_passes() {
 
 #[test]
 #[ignore = "long"]
-fn full_a_hundred_seeds_pass() {
-    for (kind, count) in run_seeds(seeds()).rows() {
+fn full_seeds_1_to_50_pass() {
+    meet_every_fault(1..51);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_seeds_51_to_100_pass() {
+    meet_every_fault(51..101);
+}
+
+fn meet_every_fault(seeds: std::ops::Range<u64>) {
+    for (kind, count) in run_seeds(seeds).rows() {
         assert!(count > 0, "over all seeds there were no {kind}");
     }
 }

@@ -27,7 +27,7 @@ static PROGRAM: LazyLock<String> = LazyLock::new(|| {
     named.unwrap_or_else(|| env!("CARGO_BIN_EXE_reckon").to_owned())
 });
 
-/// The program under test: what was built with the tests, or what RECKON_PROGRAM names (`make test-release`).
+/// The program under test: what was built with the tests, or what RECKON_PROGRAM names (the release build, in `make verify`).
 pub fn reckon() -> &'static str {
     &PROGRAM
 }

@@ -2,6 +2,7 @@
 //!
 //! `None` means that the test, or that part of it, is to be skipped. The skip is then already recorded in the file `RECKON_SKIPPED`,
 //! which `.ci/tests` prints at the end. `.ci/tools.toml` lists the names.
+//! `.ci/verify` sets `RECKON_SKIP_MISSING`, which waives whatever is missing. It reads that file, and never counts such a test as passed.
 
 use std::env;
 use std::fs::File;
@@ -43,7 +44,7 @@ pub fn build(name: &str, variable_name: &str) -> Option<String> {
     require(
         name,
         found,
-        &format!("{variable_name} must name the program, as in `make test-full`"),
+        &format!("{variable_name} must name the program, which `make verify` builds"),
     )
 }
 
@@ -69,6 +70,11 @@ pub fn require<T>(name: &str, found: Option<T>, advice: &str) -> Option<T> {
     if is_waived(name) {
         return None;
     }
+    if found.is_none() && variable("RECKON_SKIP_MISSING").is_some() {
+        record_skip(name);
+        return None;
+    }
+
     assert!(
         found.is_some(),
         "the prerequisite '{name}' is missing: {advice}. To skip its tests, set RECKON_SKIP={name}"
@@ -80,12 +86,22 @@ fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn record_skip(name: &str) {
+fn running_test() -> String {
+    if let Some(program) = variable("NEXTEST_BINARY_ID")
+        && let Some(test) = variable("NEXTEST_TEST_NAME")
+    {
+        return format!("{program} {test}");
+    }
+
     // The test harness names each thread after its test.
-    let line = format!(
-        "{name}: {}\n",
-        std::thread::current().name().unwrap_or("a test")
-    );
+    std::thread::current()
+        .name()
+        .unwrap_or("unnamed")
+        .to_owned()
+}
+
+fn record_skip(name: &str) {
+    let line = format!("{name}: {}\n", running_test());
     eprint!("skipped without {line}");
     if let Some(path) = variable("RECKON_SKIPPED") {
         let file = File::options().append(true).open(&path);

@@ -26,6 +26,8 @@ fn a_missing_prerequisite_fails_unless_it_is_waived() -> std::io::Result<()> {
         ("helm", "PATH=none RECKON_SKIP=helmet,moto", "fails"),
         ("helm", "PATH=none RECKON_SKIP=moto,helm", "skips"),
         ("helm", "PATH=. RECKON_SKIP=helm", "skips"),
+        ("helm", "PATH=none RECKON_SKIP_MISSING=1", "skips"),
+        ("helm", "PATH=. RECKON_SKIP_MISSING=1", "runs"),
         ("released", "OLD=helm", "runs"),
         ("released", "OLD=none", "fails"),
         ("released", "", "fails"),
