@@ -14,6 +14,7 @@ pub mod mirror;
 pub mod outbound;
 pub mod predecessors;
 pub mod read_at;
+mod retry;
 mod reviewer;
 mod turns;
 mod unstored;

@@ -3,6 +3,7 @@
 //! The log checks only what is proposed. So a client's write that ends without a proposal (not found, already exists, nothing to
 //! change) is first confirmed against a linearizable view; otherwise a lagging server would answer from the past.
 
+use super::retry::Retry;
 use super::{Answers, Registry, Webhooks};
 use crate::errors;
 use admission::write::{Origin, Overlay, Prepared, Refusal, Stage, Transaction, Write, Written};
@@ -97,6 +98,12 @@ struct Attempt {
     written: Vec<Written>,
 }
 
+/// How an attempt has ended.
+enum Next {
+    Done(Committed),
+    Again,
+}
+
 impl Registry {
     /// Plans and proposes until a proposal is accepted, nothing is left to do, or the deadline passes.
     pub fn write<'a>(
@@ -115,92 +122,118 @@ impl Registry {
         mut writer: Writer<'_>,
         planner: &mut Planner<'_>,
     ) -> Result<Committed, WriteError> {
-        let replica = self.replica();
-        let mut view = replica.view();
-        let mut is_confirmed = writer.origin != Origin::Client;
-        // Some once this request has queued for a contended object. Its turn lasts until it returns or must call a webhook.
-        let mut turn = None;
+        let mut retry = Retry::new(self.replica().view(), writer.origin);
         let answers = match writer.origin {
             Origin::Client => Answers::until(writer.deadline),
             _ => Answers::default(),
         };
-        // The request has just given up its turn for a webhook, and proposes without queueing again.
-        let mut has_queued = false;
 
         for _ in 0..ATTEMPTS_MAX {
-            let may_call = turn.is_none();
-            let attempt = self.attempt(&mut writer, &view, planner, &answers, may_call);
-            let Some(attempt) = attempt.await.transpose() else {
-                turn = None;
-                has_queued = true;
-                continue;
-            };
-            let may_queue = !has_queued && turn.is_none();
-            has_queued = false;
-
-            if let Ok(Attempt {
-                draft: Some(draft), ..
-            }) = &attempt
-            {
-                super::budget::check(replica, &view, &writer.request.actor, draft)
-                    .map_err(WriteError::Refused)?;
-                if may_queue && let Some(key) = self.turns().contended(&draft.expectations) {
-                    turn = Some(self.turns().take(key, writer.deadline).await);
-                    view = replica.view();
-                    continue;
-                }
-            }
-
-            let unproposed = match attempt {
-                Ok(Attempt {
+            let may_call = !retry.has_turn();
+            let attempt = self
+                .attempt(&mut writer, retry.view(), planner, &answers, may_call)
+                .await;
+            let next = match attempt {
+                Ok(Some(Attempt {
                     draft: Some(draft),
                     written,
-                }) => {
-                    let key = match replica
-                        .propose(writer.request, draft, writer.deadline)
-                        .await
-                    {
-                        Ok(event) => {
-                            return Ok(Committed {
-                                event: Some(event),
-                                written,
-                            });
-                        }
-                        Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => key,
-                        Err(error) => return Err(error.into()),
-                    };
-                    if turn.is_none() && is_shared(&key, &written) {
-                        turn = Some(self.turns().take(key, writer.deadline).await);
-                    }
-                    // This server's own fold has reported the rejection, so its view is past the conflict.
-                    view = replica.view();
-                    continue;
+                })) => {
+                    self.propose_in_turn(&mut writer, &mut retry, draft, written)
+                        .await?
                 }
-                Ok(Attempt {
+                Ok(Some(Attempt {
                     draft: None,
                     written,
-                }) => Ok(Committed {
-                    event: None,
-                    written,
-                }),
-                Err(refusal) => Err(refusal),
-            };
-
-            let refusal = unproposed.as_ref().err();
-            if !is_confirmed && refusal.is_none_or(depends_on_state) {
-                is_confirmed = true;
-                if let Some(fresh) = self.newer_view(&view, refusal, writer.deadline).await? {
-                    view = fresh;
-                    continue;
+                })) => {
+                    self.end_unproposed(&writer, &mut retry, Ok(written))
+                        .await?
                 }
+                Err(refusal) => {
+                    self.end_unproposed(&writer, &mut retry, Err(refusal))
+                        .await?
+                }
+                Ok(None) => {
+                    retry.yield_turn();
+                    Next::Again
+                }
+            };
+            if let Next::Done(committed) = next {
+                return Ok(committed);
             }
-            return unproposed.map_err(|refusal| writer.refused(refusal));
         }
 
         Err(WriteError::Refused(StatusError::too_many_requests(
             "the object changes faster than this request could be applied, please try again",
             1,
         )))
+    }
+
+    /// Proposes the draft. The write is planned again if it had to wait for its turn, or an expectation has failed.
+    async fn propose_in_turn(
+        &self,
+        writer: &mut Writer<'_>,
+        retry: &mut Retry,
+        draft: Draft,
+        written: Vec<Written>,
+    ) -> Result<Next, WriteError> {
+        let replica = self.replica();
+        super::budget::check(replica, retry.view(), &writer.request.actor, &draft)
+            .map_err(WriteError::Refused)?;
+
+        if retry.may_queue()
+            && let Some(key) = self.turns().contended(&draft.expectations)
+        {
+            retry.begin_turn(self.turns().take(key, writer.deadline).await);
+            retry.replan(replica.view());
+            return Ok(Next::Again);
+        }
+
+        let key = match replica
+            .propose(writer.request, draft, writer.deadline)
+            .await
+        {
+            Ok(event) => {
+                return Ok(Next::Done(Committed {
+                    event: Some(event),
+                    written,
+                }));
+            }
+            Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => key,
+            Err(error) => return Err(error.into()),
+        };
+
+        if !retry.has_turn() && is_shared(&key, &written) {
+            retry.begin_turn(self.turns().take(key, writer.deadline).await);
+        }
+        // This server's own fold has reported the rejection, so its view is past the conflict.
+        retry.replan(replica.view());
+        Ok(Next::Again)
+    }
+
+    /// Ends a write that was refused or has nothing to propose, unless its view proves stale.
+    async fn end_unproposed(
+        &self,
+        writer: &Writer<'_>,
+        retry: &mut Retry,
+        outcome: Result<Vec<Written>, Refusal>,
+    ) -> Result<Next, WriteError> {
+        let refusal = outcome.as_ref().err();
+        if retry.needs_confirmation() && refusal.is_none_or(depends_on_state) {
+            retry.mark_confirmed();
+            if let Some(fresh) = self
+                .newer_view(retry.view(), refusal, writer.deadline)
+                .await?
+            {
+                retry.replan(fresh);
+                return Ok(Next::Again);
+            }
+        }
+
+        let written = outcome.map_err(|refusal| writer.refused(refusal))?;
+        Ok(Next::Done(Committed {
+            event: None,
+            written,
+        }))
     }
 
     /// A linearizable view, if it is newer than the one on which the write has ended without a proposal.
