@@ -1,4 +1,4 @@
-//! Bundles `ui/` with npm, and writes `assets.rs`, the table of files that the binary embeds.
+//! Generates the types of Reckon's own API, bundles `ui/` with npm, and writes `assets.rs`, the table of files to embed.
 //!
 //! It works on a copy in `OUT_DIR`, because `cargo install` must not change its sources.
 //! Without npm it leaves the console out, unless `RECKON_CONSOLE` is `on`. `off` always does.
@@ -15,6 +15,10 @@ use std::{env, fs};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const LOCK_FILE: &str = "package-lock.json";
+const GENERATOR: &str = "generate-types.mjs";
+const OPENAPI: &str = "../../base/protocol/openapi.json";
+/// The linter also writes this into the sources, for editors. That copy must cause no rebuild.
+const TYPES: &str = "ui/api/types.ts";
 /// A copy of the lock file, written once its packages are installed.
 const INSTALLED: &str = "node_modules/.installed";
 const FILES: [(&str, &str, &str); 4] = [
@@ -25,9 +29,7 @@ const FILES: [(&str, &str, &str); 4] = [
 ];
 
 fn main() -> ExitCode {
-    for source in ["ui", "package.json", LOCK_FILE] {
-        println!("cargo:rerun-if-changed={source}");
-    }
+    println!("cargo:rerun-if-changed={LOCK_FILE}");
     println!("cargo:rerun-if-env-changed=RECKON_CONSOLE");
     match build() {
         Ok(()) => ExitCode::SUCCESS,
@@ -71,7 +73,7 @@ fn build() -> Result<()> {
 
 fn bundle(out: &Path) -> Result<()> {
     let lock = fs::read(LOCK_FILE)?;
-    fs::copy("package.json", out.join("package.json"))?;
+    copy_source(Path::new("package.json"), &out.join("package.json"))?;
     fs::write(out.join(LOCK_FILE), &lock)?;
     if fs::read(out.join(INSTALLED)).ok().as_ref() != Some(&lock) {
         let install = "ci --omit=dev --ignore-scripts --prefer-offline --no-audit --no-fund";
@@ -82,6 +84,11 @@ fn bundle(out: &Path) -> Result<()> {
         fs::remove_dir_all(out.join("ui"))?;
     }
     copy_folder(Path::new("ui"), &out.join("ui"))?;
+
+    copy_source(Path::new(GENERATOR), &out.join(GENERATOR))?;
+    copy_source(Path::new(OPENAPI), &out.join("openapi.json"))?;
+    npm(out, "run types -- openapi.json")?;
+
     npm(out, "run build")
 }
 
@@ -105,10 +112,17 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
         let copy = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
             copy_folder(&entry.path(), &copy)?;
-        } else {
-            fs::copy(entry.path(), copy)?;
+        } else if entry.path() != Path::new(TYPES) {
+            copy_source(&entry.path(), &copy)?;
         }
     }
+    Ok(())
+}
+
+/// Copies a file, and has cargo watch it. A new file matters only once a watched one imports it.
+fn copy_source(from: &Path, to: &Path) -> Result<()> {
+    println!("cargo:rerun-if-changed={}", from.display());
+    fs::copy(from, to)?;
     Ok(())
 }
 

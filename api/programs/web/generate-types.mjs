@@ -1,9 +1,10 @@
-// Generates ui/api/types.ts from the OpenAPI document of Reckon's own API. With --check, it fails if that file is stale.
+// Generates ui/api/types.ts from the OpenAPI document of Reckon's own API. An argument is another path to that document.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { compile } from "json-schema-to-typescript";
 
 const TARGET = "ui/api/types.ts";
+const DOCUMENT = process.argv[2] ?? "../../base/protocol/openapi.json";
 
 // The library makes a numbered copy of a type for each reference that has a description, so references are given by name.
 function byName(_key, value) {
@@ -13,7 +14,7 @@ function byName(_key, value) {
   return rest.properties ? { description, allOf: [named, rest] } : { description, ...named };
 }
 
-const { schemas } = JSON.parse(readFileSync("../../base/protocol/openapi.json", "utf8"), byName).components;
+const { schemas } = JSON.parse(readFileSync(DOCUMENT, "utf8"), byName).components;
 const options = { additionalProperties: false, bannerComment: "" };
 let text = "// Generated from api/base/protocol/openapi.json by 'npm run types'. Do not edit.\n";
 text += '\nimport type { KubeObject } from "./kubernetes";\n';
@@ -26,9 +27,4 @@ for (const [name, schema] of Object.entries(schemas)) {
   text += `\n${await compile(schema, name, options)}`;
 }
 
-if (!process.argv.includes("--check")) {
-  writeFileSync(TARGET, text);
-} else if (readFileSync(TARGET, "utf8") !== text) {
-  console.error(`${TARGET} is stale: run 'npm run types' in api/programs/web`);
-  process.exitCode = 1;
-}
+writeFileSync(TARGET, text);

@@ -1,4 +1,4 @@
-//! The build on a machine without npm.
+//! What the build script generates, and the build on a machine without npm.
 
 use std::process::Command;
 
@@ -25,5 +25,20 @@ fn without_npm_the_console_is_left_out_unless_it_is_required() {
             "{output:?}"
         );
         assert!(format!("{output:?}").contains(message), "{output:?}");
+    }
+}
+
+#[test]
+#[cfg(not(without_console))]
+fn the_build_generates_a_type_for_each_schema() {
+    let types = include_str!(concat!(env!("OUT_DIR"), "/ui/api/types.ts"));
+    let document = include_str!("../../../base/protocol/openapi.json");
+    let document: serde_json::Value = serde_json::from_str(document).unwrap();
+
+    let schemas = document["components"]["schemas"].as_object().unwrap();
+    assert!(schemas.contains_key("Change"));
+    for name in schemas.keys() {
+        let is_declared = |keyword| types.contains(&format!("export {keyword} {name} "));
+        assert!(is_declared("interface") || is_declared("type"), "{name}");
     }
 }

@@ -24,7 +24,7 @@ fn the_committed_document_is_current() {
     }
     assert!(
         std::fs::read_to_string(path).unwrap() == generated,
-        "{path} is stale: run this test with RECKON_UPDATE=1, then 'npm run types' in api/programs/web"
+        "{path} is stale: run this test with RECKON_UPDATE=1"
     );
 }
 
