@@ -6,7 +6,6 @@
 
 mod apply;
 mod body;
-mod bytesize;
 mod calendar;
 mod cause;
 mod codec;
@@ -36,7 +35,6 @@ mod time;
 
 pub use apply::{Applied, MAX_GAP, UnsupportedVersion, namespace_of};
 pub use body::{Body, BodyError};
-pub use bytesize::Bytesize;
 pub use calendar::{AmbiguousTime, Calendar, ClockStep, Period};
 pub use cause::Cause;
 pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_large};

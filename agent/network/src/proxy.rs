@@ -22,6 +22,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
@@ -39,8 +40,10 @@ use crate::tables::{self, TableFamily};
 
 /// How often the node's interfaces and listeners are read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(250))
+    .with_max_delay(Duration::from_secs(10))
+    .without_max_times();
 /// Above this many changed Services, a full rewrite takes less time and memory than an update through `nft`.
 const MAX_SERVICES_PER_UPDATE: usize = 1_000;
 
@@ -120,7 +123,7 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
         udp_targets,
     };
     let mut health_checks = HealthChecks::default();
-    let mut retry_delay = MIN_RETRY_DELAY;
+    let mut backoff = RETRY_BACKOFF.build();
     loop {
         let Ok(snapshot) = cluster.wait_for(Option::is_some).await.map(|c| c.clone()) else {
             return;
@@ -134,7 +137,7 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
         let closed = match proxy.sync(&snapshot).await {
             Ok(host) => {
                 health_checks.update(&snapshot, &host, proxy.config.health_port);
-                retry_delay = MIN_RETRY_DELAY;
+                backoff = RETRY_BACKOFF.build();
                 tokio::select! {
                     changed = timeout_at(proxy.next_check, cluster.changed()) => matches!(changed, Ok(Err(_))),
                     Ok(()) = proxy.config.checks.changed() => {
@@ -146,8 +149,7 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
             Err(error) => {
                 tracing::warn!(family = family.name(), %error, "failed to write the Service rules; retrying");
                 health_checks.report_stale_rules();
-                let retry = Instant::now() + retry_delay;
-                retry_delay = (retry_delay * 2).min(MAX_RETRY_DELAY);
+                let retry = Instant::now() + backoff.next().expect("the back-off is endless");
                 timeout_at(retry, cluster.wait_for(|_| false)).await.is_ok()
             }
         };

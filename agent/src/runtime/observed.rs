@@ -58,8 +58,5 @@ pub enum State {
 /// It is stored with the container, so it must be the same in every release.
 pub fn spec_hash(container: &pod::Container) -> String {
     let digest = Sha256::digest(format!("{}\0{}", container.name, container.image));
-    digest[..8]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&digest[..8])
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use futures::StreamExt;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -19,8 +20,10 @@ use crate::session::outbox::Outbox;
 use crate::session::{Command, Refusal, Seen, Session, StreamCommand};
 
 /// The first wait after all servers were tried; doubles up to the longest.
-pub const BACKOFF_FIRST: Duration = Duration::from_millis(100);
-pub const BACKOFF_LONGEST: Duration = Duration::from_secs(5);
+const DIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(100))
+    .with_max_delay(Duration::from_secs(5))
+    .without_max_times();
 /// A session that ends sooner counts as a failure, because opening each one is a write to the log.
 const STABLE_SESSION: Duration = Duration::from_secs(10);
 /// How long a dial may take.
@@ -135,9 +138,10 @@ pub async fn keep(
 /// The wait before the next dial: short while there are servers not yet tried.
 fn backoff(failures: u32, servers: usize) -> Duration {
     let rounds = failures.saturating_sub(1) / servers as u32;
-    BACKOFF_FIRST
-        .saturating_mul(1 << rounds.min(10))
-        .min(BACKOFF_LONGEST)
+    DIAL_BACKOFF
+        .build()
+        .nth(rounds.min(10) as usize)
+        .expect("the back-off is endless")
 }
 
 struct Link<'a> {
@@ -267,5 +271,17 @@ async fn send(up: &mpsc::Sender<AgentMessage>, kind: Kind, patience: Duration) -
     match timeout(patience, up.send(AgentMessage { kind: Some(kind) })).await {
         Ok(Ok(())) => Ok(()),
         _ => Err(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_doubles_after_each_round_of_all_servers() {
+        let failures = [1, 3, 4, 7, 16, 19, u32::MAX];
+        let waits_ms = failures.map(|failures| backoff(failures, 3).as_millis());
+        assert_eq!(waits_ms, [100, 100, 200, 400, 3_200, 5_000, 5_000]);
     }
 }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use futures::future::join_all;
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
@@ -27,6 +28,10 @@ const AGE_MAX: Duration = Duration::from_secs(86_400);
 const JITTER_MAX: Duration = Duration::from_secs(30);
 const RETRY_FIRST: Duration = Duration::from_millis(500);
 const RETRY_LONGEST: Duration = Duration::from_secs(10);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(RETRY_FIRST)
+    .with_max_delay(RETRY_LONGEST)
+    .without_max_times();
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Requests of one node in flight.
@@ -190,8 +195,10 @@ impl TokenClient {
             return;
         };
         let set = |state| publish(vec![(source.clone(), state)]);
-        let (mut jitter, mut retry) = (Jitter::of(0, &pod.metadata.uid), RETRY_FIRST);
+        let mut jitter = Jitter::of(0, &pod.metadata.uid);
+        let mut backoff = RETRY_BACKOFF.build();
         loop {
+            let retry = backoff.next().expect("the back-off is endless");
             match self.request(pod, audience, *lifetime_s).await {
                 Ok(Some(token)) => {
                     set(TokenState::Issued(token.token.clone()));
@@ -199,7 +206,7 @@ impl TokenClient {
                     let age = (lifetime / 5 * 4).min(AGE_MAX);
                     let age = age.saturating_sub(jitter.spread(JITTER_MAX));
                     let _ = timeout(age.max(RETRY_LONGEST), self.outdated(&token)).await;
-                    retry = RETRY_FIRST;
+                    backoff = RETRY_BACKOFF.build();
                     continue;
                 }
                 Ok(None) => set(TokenState::Unsupported),
@@ -215,7 +222,6 @@ impl TokenClient {
                 }
             }
             sleep(jitter.spread(retry)).await;
-            retry = (retry * 2).min(RETRY_LONGEST);
         }
     }
 

@@ -8,6 +8,7 @@ use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -24,7 +25,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Between two starts of a holder. It doubles while they fail.
 const MIN_RESTART_INTERVAL: Duration = Duration::from_millis(250);
-const MAX_RESTART_INTERVAL: Duration = Duration::from_secs(60);
+const RESTART_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(MIN_RESTART_INTERVAL.saturating_mul(2))
+    .with_max_delay(Duration::from_secs(60))
+    .without_max_times();
 
 /// A base chain of the policy table.
 pub(super) struct MarkChain {
@@ -96,6 +100,7 @@ fn table_prefix(bridge: &str) -> String {
 
 async fn keep(bridge: String, mut attempt: io::Result<Holder>, released: CancellationToken) {
     let mut interval = MIN_RESTART_INTERVAL;
+    let mut backoff = RESTART_BACKOFF.build();
     loop {
         let attempted = Instant::now();
         match attempt {
@@ -110,12 +115,13 @@ async fn keep(bridge: String, mut attempt: io::Result<Holder>, released: Cancell
                     "the nft process that holds the firewall guard has ended; starting another"
                 );
                 interval = MIN_RESTART_INTERVAL;
+                backoff = RESTART_BACKOFF.build();
             }
             Err(error) => {
                 if interval == MIN_RESTART_INTERVAL {
                     tracing::warn!(%error, "failed to protect NetworkPolicies against a flush of the firewall, which needs Linux 5.13 and nft 0.9.9; retrying");
                 }
-                interval = (interval * 2).min(MAX_RESTART_INTERVAL);
+                interval = backoff.next().expect("the back-off is endless");
             }
         }
 

@@ -28,7 +28,7 @@ pub fn allow_forwarding(names: &Names, family: Family) {
         let listed = format!("-A FORWARD {}", rule.join(" "));
         if !rules
             .lines()
-            .any(|held| split_quoted(held).join(" ") == listed)
+            .any(|held| shlex::split(held).is_some_and(|words| words.join(" ") == listed))
         {
             iptables(family, "filter", &[&["-A", "FORWARD"], &rule[..]].concat());
         }
@@ -108,7 +108,9 @@ pub fn remove_all(names: &Names) {
 fn remove_rules(family: Family, table: &str, is_ours: impl Fn(&str) -> bool) {
     let rules = list(family, table);
     for rule in rules.lines().filter_map(|rule| rule.strip_prefix("-A ")) {
-        let words = split_quoted(rule);
+        let Some(words) = shlex::split(rule) else {
+            continue;
+        };
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let after = |option: &str| {
             words
@@ -176,7 +178,9 @@ fn remove_port_chains() {
             .filter(jumps)
             .filter_map(|rule| rule.strip_prefix("-A "))
         {
-            let words = split_quoted(rule);
+            let Some(words) = shlex::split(rule) else {
+                continue;
+            };
             let words: Vec<&str> = std::iter::once("-D")
                 .chain(words.iter().map(String::as_str))
                 .collect();
@@ -187,26 +191,6 @@ fn remove_port_chains() {
             nat(&["-X", chain]);
         }
     }
-}
-
-/// Words of `iptables -S`, where a comment is in quotes.
-fn split_quoted(text: &str) -> Vec<String> {
-    let (mut words, mut word, mut quoted, mut escaped) = (Vec::new(), String::new(), false, false);
-    for c in text.chars() {
-        match c {
-            _ if escaped => {
-                word.push(c);
-                escaped = false;
-            }
-            '\\' => escaped = true,
-            '"' => quoted = !quoted,
-            ' ' if !quoted => words.push(std::mem::take(&mut word)),
-            c => word.push(c),
-        }
-    }
-    words.push(word);
-    words.retain(|word| !word.is_empty());
-    words
 }
 
 fn run(program: &str, arguments: &[&str]) {
@@ -259,7 +243,7 @@ mod tests {
         let rule = r#"POSTROUTING -m comment --comment "name: \"x\" id: \"y\"" -j CNI-1"#;
         let comment = r#"name: "x" id: "y""#;
         assert_eq!(
-            split_quoted(rule),
+            shlex::split(rule).unwrap(),
             [
                 "POSTROUTING",
                 "-m",

@@ -96,14 +96,7 @@ pub(super) fn bytes_to_free(disk: Level, config: &ImageGcConfig) -> u64 {
 }
 
 pub(super) fn shortfall_message(disk: Level, freed: u64) -> String {
-    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
-    let size = match units.iter().find(|(_, shift)| disk.capacity >> shift > 0) {
-        Some((unit, shift)) => format!(
-            "{:.1} {unit}",
-            disk.capacity as f64 / (1u64 << shift) as f64
-        ),
-        None => format!("{} B", disk.capacity),
-    };
+    let size = bytesize::ByteSize(disk.capacity);
     format!(
         "Insufficient free disk space on the node's image filesystem ({}% of {size} used). \
          Failed to free sufficient space by deleting unused images (freed {freed} bytes). \

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -15,7 +16,10 @@ use crate::storage::volumes::PodDirs;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The kubelet's sync frequency.
 const REPUBLISH_INTERVAL: Duration = Duration::from_secs(60);
-const RETRY_LONGEST: Duration = Duration::from_secs(60);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(CHECK_INTERVAL)
+    .with_max_delay(Duration::from_secs(60))
+    .without_max_times();
 
 /// Never returns.
 pub(super) async fn run(context: Arc<NodeContext>) {
@@ -35,7 +39,8 @@ pub(super) async fn run(context: Arc<NodeContext>) {
 
 async fn follow(context: Arc<NodeContext>, uid: String) {
     let (plugins, dirs) = (&context.plugins, PodDirs::new(&context.pods_dir, &uid));
-    let (mut published, mut retry_at, mut delay) = (Instant::now(), Instant::now(), CHECK_INTERVAL);
+    let (mut published, mut retry_at) = (Instant::now(), Instant::now());
+    let mut backoff = RETRY_BACKOFF.build();
     let mut was_over = false;
     loop {
         sleep(CHECK_INTERVAL).await;
@@ -83,10 +88,9 @@ async fn follow(context: Arc<NodeContext>, uid: String) {
             None => true,
         };
         if is_done {
-            delay = CHECK_INTERVAL;
+            backoff = RETRY_BACKOFF.build();
         } else {
-            retry_at = Instant::now() + delay;
-            delay = (delay * 2).min(RETRY_LONGEST);
+            retry_at = Instant::now() + backoff.next().expect("the back-off is endless");
         }
     }
 }

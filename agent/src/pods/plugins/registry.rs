@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use agent_protocol::plugins::registration::registration_client::RegistrationClient;
 use agent_protocol::plugins::registration::{InfoRequest, RegistrationStatus};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,8 +23,10 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 const DEPTH_MAX: usize = 4;
 const SOCKETS_MAX: usize = 256;
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY_FIRST: Duration = Duration::from_millis(500);
-const RETRY_LONGEST: Duration = Duration::from_secs(120);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(500))
+    .with_max_delay(Duration::from_secs(120))
+    .without_max_times();
 
 /// A path, and the inode and modification time that tell a socket from an earlier one at that path.
 type Socket = (PathBuf, u64, i64, i64);
@@ -75,16 +78,15 @@ async fn keep_registered(
     devices: Arc<Devices>,
     claims: Arc<Claims>,
 ) {
-    let mut delay = RETRY_FIRST;
+    let mut backoff = RETRY_BACKOFF.build();
     loop {
         match register(&socket, &csi, &devices, &claims).await {
-            Ok(()) => delay = RETRY_FIRST,
+            Ok(()) => backoff = RETRY_BACKOFF.build(),
             Err(error) => {
                 tracing::warn!(socket = %socket.display(), error, "failed to register a plugin; retrying")
             }
         }
-        sleep(delay).await;
-        delay = (delay * 2).min(RETRY_LONGEST);
+        sleep(backoff.next().expect("the back-off is endless")).await;
     }
 }
 

@@ -144,7 +144,7 @@ fn parse(content: &[u8], node_name: &str, validate: Validate) -> Result<StaticPo
     drop_nulls(&mut legacy);
     // Taken before the defaults, which may change with a release.
     let digest = Sha256::digest(format!("{node_name}\0{legacy}"));
-    let uid = String::from_iter(digest[..16].iter().map(|byte| format!("{byte:02x}")));
+    let uid = hex::encode(&digest[..16]);
     // An upgrade must not stop a pod whose manifest only release 0.2 took, such as one with `value: 01_02`.
     let build = |object| build(object, uid.clone(), node_name, validate);
     build(object).or_else(|error| build(legacy).map_err(|_| error))

@@ -1,7 +1,5 @@
 //! Finds containerd and the other programs that containers need.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use super::ContainerdError;
@@ -68,26 +66,22 @@ fn version(text: &str) -> Option<(u32, u32)> {
 /// A program on PATH, or where Debian keeps what only root runs.
 fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var("PATH").unwrap_or_default();
-    path.split(':')
-        .chain([
-            "/usr/local/sbin",
-            "/usr/local/bin",
-            "/usr/sbin",
-            "/usr/bin",
-            "/sbin",
-            "/bin",
-        ])
-        .filter(|dir| !dir.is_empty())
-        .map(|dir| Path::new(dir).join(program))
-        .find(|path| {
-            fs::metadata(path)
-                .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-        })
+    let path = format!("{path}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+
+    // An empty entry stands for the working directory, from which root must run nothing.
+    let mut found = which::which_in_global(program, Some(path)).ok()?;
+    found.find(|it| it != Path::new(program))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_installed_program_is_found() {
+        assert!(find("sh").unwrap().ends_with("sh"));
+        assert_eq!(find("no-such-program"), None);
+    }
 
     #[test]
     fn versions() {

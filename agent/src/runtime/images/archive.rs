@@ -37,7 +37,7 @@ pub struct File {
 /// Writes the image's archive to `path`, whole or not at all.
 pub fn build_archive(spec: &ImageSpec, path: &Path) -> io::Result<()> {
     let layer = layer(spec)?;
-    let layer_digest = hex(&layer);
+    let layer_digest = sha256(&layer);
     let config = serde_json::to_vec(&json!({
         "architecture": architecture(),
         "os": "linux",
@@ -52,7 +52,7 @@ pub fn build_archive(spec: &ImageSpec, path: &Path) -> io::Result<()> {
         "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{layer_digest}")]},
         "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "reckon"}],
     }))?;
-    let config_name = format!("{}.json", hex(&config));
+    let config_name = format!("{}.json", sha256(&config));
     let layer_name = format!("{layer_digest}/layer.tar");
     let manifest = serde_json::to_vec(&json!([{
         "Config": config_name, "RepoTags": [spec.reference], "Layers": [layer_name],
@@ -188,11 +188,8 @@ fn header(kind: tar::EntryType, mode: u32, size: u64) -> tar::Header {
     header
 }
 
-fn hex(content: &[u8]) -> String {
-    Sha256::digest(content)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+fn sha256(content: &[u8]) -> String {
+    hex::encode(Sha256::digest(content))
 }
 
 /// This machine's, by the names of OCI.
@@ -246,12 +243,12 @@ mod tests {
         let manifest: serde_json::Value = serde_json::from_slice(&parts["manifest.json"]).unwrap();
         assert_eq!(manifest[0]["RepoTags"][0], "reckon.local/t:1");
         let config_name = manifest[0]["Config"].as_str().unwrap();
-        assert_eq!(config_name, format!("{}.json", hex(&parts[config_name])));
+        assert_eq!(config_name, format!("{}.json", sha256(&parts[config_name])));
         let config: serde_json::Value = serde_json::from_slice(&parts[config_name]).unwrap();
         let layer = &parts[manifest[0]["Layers"][0].as_str().unwrap()];
         assert_eq!(
             config["rootfs"]["diff_ids"][0],
-            format!("sha256:{}", hex(layer))
+            format!("sha256:{}", sha256(layer))
         );
         let names: Vec<String> = tar::Archive::new(layer.as_slice())
             .entries()

@@ -159,22 +159,12 @@ fn split(location: &str) -> (Vec<&str>, &str, &str) {
     (host.split('.').collect(), port, path)
 }
 
-/// `*` stands for any characters.
+/// A pattern of Go's `filepath.Match`, in which `^` negates a class. Brackets around a colon are an IPv6 address, and no class.
 fn matches_label(pattern: &str, label: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else {
+    if pattern.contains(':') {
         return pattern == label;
-    };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let between = label
-        .strip_prefix(first)
-        .and_then(|label| label.strip_suffix(last));
-    between.is_some_and(|between| {
-        let after = |text: &'_ str, piece: &str| text.find(piece).map(|at| at + piece.len());
-        let mut pieces = middle.split('*');
-        pieces
-            .try_fold(0, |at, piece| Some(at + after(&between[at..], piece)?))
-            .is_some()
-    })
+    }
+    encoding::wildcard::matches(&pattern.replace("[^", "[!"), label)
 }
 
 #[cfg(test)]
@@ -211,6 +201,13 @@ mod tests {
             ("r.*", "r.example/app", true),
             ("eu-*-r*y.example", "eu-1-registry.example/app", true),
             ("eu-*-r*y.example", "eu-1-mirrory.example/app", false),
+            ("eu-?.example", "eu-1.example/app", true),
+            ("eu-[1-3].example", "eu-2.example/app", true),
+            ("eu-[1-3].example", "eu-4.example/app", false),
+            ("eu-[^1].example", "eu-1.example/app", false),
+            ("eu-[^1].example", "eu-2.example/app", true),
+            ("[fd00::1]:5000", "[fd00::1]:5000/app", true),
+            ("[fd00::1]:5000", "f:5000/app", false),
             ("localhost", "localhost/app", true),
             ("https://index.docker.io/v1/", "redis:7", true),
             ("https://index.docker.io/v1/", "docker.io/team/app", true),

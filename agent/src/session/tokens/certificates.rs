@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use backon::BackoffBuilder;
 use futures::future::join_all;
 use rcgen::{CertificateParams, DistinguishedName, KeyPair, RsaKeySize};
 use serde_json::Value;
@@ -14,7 +15,7 @@ use types::pod::{Pod, ProjectedSource};
 
 use super::TokenState::{Failed, Issued};
 use super::{
-    CALL_TIMEOUT, Publish, RETRY_FIRST, RETRY_LONGEST, TokenClient, TokenSource, TokenState, Warn,
+    CALL_TIMEOUT, Publish, RETRY_BACKOFF, RETRY_LONGEST, TokenClient, TokenSource, TokenState, Warn,
 };
 use crate::proto::storage_request::Kind;
 use crate::proto::{CertificateOrder, PodCertificate, PodVolume, StorageRequest, StorageResponse};
@@ -69,8 +70,8 @@ impl TokenClient {
         if files.is_empty() {
             return;
         }
-        let (mut jitter, mut retry) = (Jitter::of(0, &pod.metadata.uid), RETRY_FIRST);
-        loop {
+        let mut jitter = Jitter::of(0, &pod.metadata.uid);
+        for retry in RETRY_BACKOFF.build() {
             let states: Vec<_> = match self.ask(Kind::TrustBundles(reference(pod))).await {
                 Ok(answer) => answer
                     .trust_bundles
@@ -94,7 +95,6 @@ impl TokenClient {
             let is_complete = states.iter().all(|it| matches!(it.1, Issued(_)));
             publish(states);
             sleep(jitter.spread(if is_complete { BUNDLE_INTERVAL } else { retry })).await;
-            retry = (retry * 2).min(RETRY_LONGEST);
         }
     }
 
@@ -152,7 +152,7 @@ impl TokenClient {
                 position,
                 stub,
             };
-            let (mut retry, mut logged) = (RETRY_FIRST, String::new());
+            let (mut backoff, mut logged) = (RETRY_BACKOFF.build(), String::new());
             let issued = loop {
                 let answer = self.ask(Kind::Certificate(order.clone())).await;
                 let error = match answer.and_then(|it| {
@@ -164,6 +164,7 @@ impl TokenClient {
                 };
                 set(failed(&error));
                 deadlines.warn_if_passed(&error, warn);
+                let retry = backoff.next().expect("the back-off is endless");
                 if retry == RETRY_LONGEST && error != logged {
                     tracing::warn!(
                         pod = pod.path(),
@@ -173,7 +174,6 @@ impl TokenClient {
                     logged = error;
                 }
                 sleep(jitter.spread(retry)).await;
-                retry = (retry * 2).min(RETRY_LONGEST);
             };
             deadlines = Deadlines::of(&issued);
             set([format!("{key}{}", issued.chain), key, issued.chain].map(Issued));

@@ -158,9 +158,5 @@ fn version_of(files: &Files) -> String {
         digest.update((content.len() as u64).to_le_bytes());
         digest.update(content);
     }
-    let hex: String = digest.finalize()[..8]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
-    format!("..{hex}")
+    format!("..{}", hex::encode(&digest.finalize()[..8]))
 }

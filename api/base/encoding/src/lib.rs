@@ -1,4 +1,4 @@
-//! Text formats, read and written as Kubernetes and Go do: JSON, YAML, durations, URLs and regular expressions. It is pure.
+//! Text formats, read and written as Kubernetes and Go do: JSON, YAML, durations, URLs, wildcards and regular expressions. It is pure.
 //!
 //! Clients depend on the exact values and error texts, so every package that reads one of these formats does it here.
 
@@ -10,4 +10,5 @@ pub mod pattern;
 pub mod scan;
 pub mod uri;
 pub mod weight;
+pub mod wildcard;
 pub mod yaml;

@@ -1,7 +1,25 @@
 //! Splits a URL as Go's `net/url` does. The `url` crate does not serve: it normalises hosts and ports, and has no relative references.
 
 use crate::go::go_quote;
-use std::fmt::Write;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
+
+/// All but the unreserved characters (RFC 3986, 2.3).
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+/// What Go escapes in a whole path.
+const ESCAPED_IN_PATH: &AsciiSet = &ESCAPED
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Uri {
@@ -62,15 +80,9 @@ impl Uri {
         if written.all(|byte| within(byte, b"-_.~$&+,/:;=@!'()*[]%")) {
             return self.path.clone();
         }
-        let mut escaped = String::new();
-        for byte in unescape(&self.path).unwrap_or_default() {
-            if within(byte, b"-_.~$&+,/:;=@") {
-                escaped.push(char::from(byte));
-            } else {
-                let _ = write!(escaped, "%{byte:02X}");
-            }
-        }
-        escaped
+
+        let decoded = unescape(&self.path).unwrap_or_default();
+        percent_encode(&decoded, ESCAPED_IN_PATH).to_string()
     }
 
     /// The decoded parameters of the query, without the malformed ones.
@@ -162,6 +174,11 @@ fn check_host(host: &str) -> Result<(), String> {
     }
 }
 
+/// Percent-encodes a value of a query, or a segment of a path.
+pub fn escape(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
 fn unescape(text: &str) -> Result<Vec<u8>, String> {
     let mut parts = text.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
@@ -176,4 +193,26 @@ fn unescape(text: &str) -> Result<Vec<u8>, String> {
         bytes.extend_from_slice(&part.as_bytes()[2..]);
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unreserved_characters_stay_in_a_value() {
+        assert_eq!(escape("aZ0-._~"), "aZ0-._~");
+        assert_eq!(escape("a b+/&=%*é"), "a%20b%2B%2F%26%3D%25%2A%C3%A9");
+    }
+
+    #[test]
+    fn a_path_is_escaped_as_go_does() {
+        for (text, expected) in [
+            ("/a%2fb!", "/a%2fb!"),
+            ("/a b/$&+,:;=@-_.~", "/a%20b/$&+,:;=@-_.~"),
+            ("/é%41!*", "/%C3%A9A%21%2A"),
+        ] {
+            assert_eq!(Uri::parse(text).unwrap().escaped_path(), expected);
+        }
+    }
 }

@@ -20,6 +20,7 @@ pub use emit::{to_string, to_string_unsorted};
 pub use parser::MAX_DEPTH;
 
 use super::json;
+use encoding_rs::{Encoding, UTF_8};
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -73,19 +74,11 @@ pub fn strict_error(repeated: &[String]) -> String {
 
 /// The text without its byte order mark, which chooses between UTF-8 and UTF-16.
 pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, file::Error> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, odd) = rest.as_chunks();
-        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-        let text = text.ok().filter(|_| odd.is_empty());
-        text.map(Cow::Owned).ok_or(file::Error::Encoding("UTF-16"))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => std::str::from_utf8(rest)
-            .map(Cow::Borrowed)
-            .map_err(|_| file::Error::Encoding("UTF-8")),
-    }
+    let (encoding, mark_bytes) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
+    let name = if encoding == UTF_8 { "UTF-8" } else { "UTF-16" };
+    encoding
+        .decode_without_bom_handling_and_without_replacement(&bytes[mark_bytes..])
+        .ok_or(file::Error::Encoding(name))
 }
 
 /// `1.0` becomes `1`, which an integer field takes.

@@ -52,7 +52,6 @@ pub use credentials::*;
 pub use diagnosis::*;
 pub use encryption::*;
 pub use event::*;
-pub use eventstore::Bytesize;
 pub use gitops::*;
 pub use history::*;
 pub use join::*;

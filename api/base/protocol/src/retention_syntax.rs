@@ -1,7 +1,8 @@
 //! A retention as flags and requests write it: a duration, a number of revisions, or `forever`.
 
+use bytesize::ByteSize;
 use encoding::duration::{RetentionError, retention_s};
-use eventstore::{Bytesize, Retain, RetentionPolicy};
+use eventstore::{Retain, RetentionPolicy};
 
 /// A number needs its unit. The error is a message for the user, with the spelling to use.
 pub fn parse(text: &str) -> Result<Retain, String> {
@@ -36,7 +37,7 @@ pub fn text(keep: Retain) -> String {
 
 /// The whole policy in one line, for the event that records it.
 pub fn summary(policy: &RetentionPolicy) -> String {
-    let size = |bytes: Option<u64>| bytes.map_or("off".to_owned(), |it| Bytesize(it).to_string());
+    let size = |bytes: Option<u64>| bytes.map_or("off".to_owned(), |it| ByteSize(it).to_string());
     let resources = policy.resources.iter();
     let resources = resources.map(|(name, keep)| format!("{name} {}, ", text(*keep)));
     format!(

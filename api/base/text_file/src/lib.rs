@@ -4,13 +4,12 @@ use std::io;
 use std::path::Path;
 
 use encoding::yaml::decode_text;
-
-const MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+use encoding_rs::Encoding;
 
 /// The content as UTF-8 without a mark. A file that has no mark is returned as it is.
 pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let bytes = std::fs::read(path)?;
-    if !MARKS.iter().any(|mark| bytes.starts_with(mark)) {
+    if Encoding::for_bom(&bytes).is_none() {
         return Ok(bytes);
     }
     let text = decode_text(&bytes).map_err(invalid)?;
@@ -44,6 +43,12 @@ mod tests {
             (utf16(marked, u16::to_le_bytes), Ok("key\r\n")),
             (utf16(marked, u16::to_be_bytes), Ok("key\r\n")),
             (b"\xff\xfek".to_vec(), Err("not valid UTF-16")),
+            (b"\xff\xfe\x00\xd8k\x00".to_vec(), Err("not valid UTF-16")),
+            (b"\xef\xbb\xbfk\xff".to_vec(), Err("not valid UTF-8")),
+            (
+                utf16("\u{feff}\u{feff}🔑", u16::to_be_bytes),
+                Ok("\u{feff}🔑"),
+            ),
             (b"k\xff".to_vec(), Err("not valid UTF-8")),
         ] {
             std::fs::write(&file, &content).unwrap();

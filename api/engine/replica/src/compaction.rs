@@ -7,6 +7,7 @@ use crate::retention::plan::{Limits, Plan, plan};
 use crate::retention::rules::Rules;
 use crate::retention::{meter, peers};
 use crate::{Draft, Replica, pins, store_worker};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use eventstore::{
     Actor, Cause, Command, Expectation, Expected, Horizons, Intent, Key, VERSION_OWNERSHIP, View,
 };
@@ -30,8 +31,10 @@ const PRUNE_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The pause when there is nothing to prune, and the longest pause between steps.
 const PRUNE_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The back-off after a failure. It doubles up to the maximum.
-const PRUNE_RETRY: Duration = Duration::from_secs(1);
-const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
+const PRUNE_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(1))
+    .with_max_delay(Duration::from_secs(60))
+    .without_max_times();
 
 /// Measures history, and moves the horizons while this server leads. Never returns.
 pub async fn run(replica: Replica) {
@@ -110,7 +113,7 @@ pub async fn advance_horizons(replica: &Replica, flags: &HistoryRetention) {
 /// Removes the history before the horizons. Failures may be transient, so they are reported and retried. Never returns.
 pub async fn prune(replica: Replica) {
     let mut worker = None;
-    let mut retry = PRUNE_RETRY;
+    let mut backoff = PRUNE_BACKOFF.build();
     loop {
         let began = Instant::now();
         let step = store_worker::step(&replica, "prune", &mut worker, |store| {
@@ -119,7 +122,7 @@ pub async fn prune(replica: Replica) {
         let pause = match step.await {
             Ok(pruned) => {
                 replica.pruning().removed(pruned);
-                retry = PRUNE_RETRY;
+                backoff = PRUNE_BACKOFF.build();
                 if pruned.more {
                     pause_after(began.elapsed())
                 } else {
@@ -127,11 +130,10 @@ pub async fn prune(replica: Replica) {
                 }
             }
             Err(error) => {
+                let retry = backoff.next().expect("the back-off is endless");
                 tracing::error!(%error, retry_s = retry.as_secs(), "failed to compact history; retrying");
                 replica.pruning().failed(error);
-                let pause = retry;
-                retry = (2 * retry).min(PRUNE_RETRY_MAX);
-                pause
+                retry
             }
         };
         sleep(pause).await;

@@ -6,7 +6,8 @@
 
 use crate::config::DiskReserve;
 use crate::keys;
-use eventstore::{Actor, Bytesize, Command, Proposal};
+use bytesize::ByteSize;
+use eventstore::{Actor, Command, Proposal};
 use seams::{Directory, DiskCapacity};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -103,9 +104,9 @@ impl std::fmt::Display for DiskUsage {
         write!(
             f,
             "{name} has {} free of {}, below its reserve of {}",
-            Bytesize(*free),
-            Bytesize(*total),
-            Bytesize(*reserve)
+            ByteSize(*free),
+            ByteSize(*total),
+            ByteSize(*reserve)
         )
     }
 }

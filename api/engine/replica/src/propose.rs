@@ -5,6 +5,7 @@
 use crate::majority::{NEXT_STEP, NO_MAJORITY, SENT_WRITE_WAIT};
 use crate::queue::SendError;
 use crate::{Draft, ProposeError, Replica, Request};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use eventstore::{
     Actor, Cause, Event, Expectation, Expected, Intent, Key, LEASES, Outcome, Proposal, ProposalId,
     Rejection, encode_large,
@@ -17,9 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-/// The bounds of the back-off between attempts to reach a leader.
-const RETRY_MIN: Duration = Duration::from_millis(10);
-const RETRY_MAX: Duration = Duration::from_millis(200);
+/// The back-off between attempts to reach a leader.
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(10))
+    .with_max_delay(Duration::from_millis(200))
+    .without_max_times();
 /// A forwarded proposal with no outcome after this long is resent under the same id.
 const RESEND_AFTER: Duration = Duration::from_secs(5);
 /// The longest wait for the proposals in flight to be applied.
@@ -185,7 +188,7 @@ impl Replica {
             error => unreadable(id, &error.into()),
         })?;
 
-        let mut pause = RETRY_MIN;
+        let mut backoff = RETRY_BACKOFF.build();
         loop {
             let leader = self.node().term_and_leader();
             let term = leader.as_ref().map(|(term, _)| *term);
@@ -211,6 +214,7 @@ impl Replica {
                 SendFailure::Lost => *lost = true,
             }
 
+            let pause = backoff.next().expect("the back-off is endless");
             tokio::select! {
                 biased;
                 applied = waiter.wait() => return applied.map_err(|error| unreadable(id, &error)),
@@ -218,7 +222,6 @@ impl Replica {
                 () = self.wait_for_leader_after(term) => {}
                 () = &mut timed_out => return Err(self.deadline_error(*lost, id)),
             }
-            pause = (pause * 2).min(RETRY_MAX);
         }
 
         // The proposal is committed. Wait for this server to apply it.

@@ -33,10 +33,7 @@ struct Exported {
 
 impl Profile {
     pub fn find() -> Option<Self> {
-        std::env::split_paths(&std::env::var_os("PATH")?)
-            .map(|folder| folder.join("aws"))
-            .find(|it| it.is_file())
-            .map(Self)
+        which::which("aws").ok().map(Self)
     }
 
     async fn export(&self) -> Result<Exported, Box<dyn std::error::Error + Send + Sync>> {

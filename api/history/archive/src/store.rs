@@ -4,6 +4,7 @@ use crate::checked::Checked;
 use crate::cloud;
 use crate::error::ArchiveError;
 use crate::files::{StoredFile, file_error};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use eventstore_disk::backup::{Base, BaseHead, FileError, Segment, SegmentHead};
 use futures::StreamExt;
@@ -26,9 +27,11 @@ const BASE_HEAD_BYTES: u64 = 64 << 10;
 /// Files that are read at once, ahead of where they are needed: a request takes long and a file is short.
 pub(crate) const READS: usize = 8;
 
-/// Attempts of a write that the store answers with a conflict, and the pause after the first. It doubles each time.
-const PUT_ATTEMPTS: u32 = 5;
-const PUT_PAUSE: Duration = Duration::from_millis(50);
+/// Attempts of a write that the store answers with a conflict, and the pause after each.
+const PUT_ATTEMPTS: usize = 5;
+const PUT_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(50))
+    .with_max_times(PUT_ATTEMPTS);
 
 pub(crate) const MAIN_BRANCH: &str = "main";
 pub(crate) const BRANCHES: &str = "branches";
@@ -239,7 +242,7 @@ impl Archive {
     pub async fn put_new(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
         self.make_private(name).await?;
 
-        for attempt in 0..PUT_ATTEMPTS {
+        for pause in PUT_BACKOFF.build() {
             let options = PutOptions::from(PutMode::Create);
             match self.store.put_opts(name, content.clone(), options).await {
                 Ok(_) => return Ok(true),
@@ -251,9 +254,7 @@ impl Archive {
             }
             // object_store gives the same error for S3's 409 ConditionalRequestConflict, after which there may be no file.
             match self.stored(name.clone()).await {
-                Err(error) if error.is_not_found() => {
-                    tokio::time::sleep(PUT_PAUSE * (1 << attempt)).await
-                }
+                Err(error) if error.is_not_found() => tokio::time::sleep(pause).await,
                 found => return found.map(|_| false),
             }
         }

@@ -300,13 +300,7 @@ fn summary(body: &[u8]) -> String {
     match body.first() {
         None => "<empty>".to_owned(),
         Some(b'{') => format!("{}{more}", String::from_utf8_lossy(shown)),
-        Some(_) => {
-            shown
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect::<String>()
-                + more
-        }
+        Some(_) => hex::encode(shown) + more,
     }
 }
 

@@ -4,11 +4,12 @@ use super::queue::{self, Receiver, Sender};
 use crate::config::audit::AuditWebhookConfig;
 use crate::remote::{Remote, RemoteError};
 use apiserver::audit::Counters;
+use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::task::AbortHandle;
 
-const MAX_ATTEMPTS: u32 = 5;
+const MAX_RETRIES: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 const LIST_START: &[u8] =
@@ -43,15 +44,12 @@ async fn run(remote: Remote, config: AuditWebhookConfig, mut queue: Receiver) {
     }
 }
 
-async fn post(remote: &Remote, body: Bytes, backoff: Duration) -> Result<(), RemoteError> {
-    let mut retries = 0;
-    loop {
-        match remote.post(body.clone(), TIMEOUT, MAX_ANSWER_BYTES).await {
-            Err(error) if error.is_transient() && retries + 1 < MAX_ATTEMPTS => {
-                tokio::time::sleep(backoff.saturating_mul(1 << retries)).await;
-                retries += 1;
-            }
-            answer => return answer.map(drop),
-        }
-    }
+async fn post(remote: &Remote, body: Bytes, first_delay: Duration) -> Result<(), RemoteError> {
+    let backoff = ExponentialBuilder::new()
+        .with_min_delay(first_delay)
+        .without_max_delay()
+        .with_max_times(MAX_RETRIES);
+    let send = || remote.post(body.clone(), TIMEOUT, MAX_ANSWER_BYTES);
+    let sent = send.retry(backoff).when(RemoteError::is_transient);
+    sent.await.map(drop)
 }

@@ -54,7 +54,6 @@ impl Issued {
         let name = name.and_then(|name| name.as_str().ok()).unwrap_or_default();
         let mut groups = subject.iter_organization();
         let serial = certificate.raw_serial();
-        let hex: Vec<String> = serial.iter().map(|byte| format!("{byte:02x}")).collect();
         let key: &[u8] = &certificate.public_key().subject_public_key.data;
         let names = certificate.subject_alternative_name().ok().flatten();
         let names = alternative_names(names.iter().flat_map(|it| &it.value.general_names));
@@ -62,7 +61,7 @@ impl Issued {
             hosts: hosts(&names.unwrap_or_default()),
             name: name.to_owned(),
             is_server: groups.any(|group| group.as_str().is_ok_and(|it| it == SERVERS_GROUP)),
-            serial: hex.concat().trim_start_matches('0').to_owned(),
+            serial: hex::encode(serial).trim_start_matches('0').to_owned(),
             key: Digest::of(&[key]).to_string(),
             issued_ms: time_in(serial).unwrap_or(validity.not_before.timestamp() * 1_000),
             ends_s: validity.not_after.timestamp(),

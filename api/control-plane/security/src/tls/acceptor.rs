@@ -46,10 +46,8 @@ impl Acceptor {
 }
 
 pub fn credential(der: &[u8]) -> Credential {
-    let hash = digest(&SHA256, der);
-    let hex = hash.as_ref().iter().map(|byte| format!("{byte:02x}"));
     Credential {
-        id: format!("X509SHA256={}", hex.collect::<String>()),
+        id: format!("X509SHA256={}", hex::encode(digest(&SHA256, der))),
         uid: uid(der),
         ends_s: X509Certificate::from_der(der)
             .ok()

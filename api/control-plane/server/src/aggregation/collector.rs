@@ -11,6 +11,7 @@ use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Tr
 use apiserver::registry::Plan;
 use apiserver::server_write;
 use async_trait::async_trait;
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use eventstore::{Intent, Key, View};
 use http::Method;
 use inventory::{Inventory, send};
@@ -24,13 +25,17 @@ use types::deletion::{DeleteOptions, Propagation};
 use types::write::Operation;
 
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause between sweeps doubles up to this while nothing happens.
-const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The pauses between sweeps while nothing happens.
+const IDLE_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(MIN_INTERVAL.saturating_mul(2))
+    .with_max_delay(Duration::from_secs(30))
+    .without_max_times();
 const MAX_WRITES: usize = 1_000;
 
 pub(super) struct Collector {
     api: Api,
     pause: Duration,
+    backoff: ExponentialBackoff,
     swept: Instant,
     /// The uids of the objects whose deletion waited at the last sweep.
     waiting: Vec<String>,
@@ -41,6 +46,7 @@ impl Collector {
         Self {
             api: api.clone(),
             pause: MIN_INTERVAL,
+            backoff: IDLE_BACKOFF.build(),
             swept: Instant::now(),
             waiting: Vec::new(),
         }
@@ -99,10 +105,12 @@ impl ControlLoop for Collector {
                 }
             }
         }
-        self.pause = match written {
-            0 => MAX_PAUSE.min(self.pause * 2),
-            _ => MIN_INTERVAL,
-        };
+        if written == 0 {
+            self.pause = self.backoff.next().expect("the back-off is endless");
+        } else {
+            self.pause = MIN_INTERVAL;
+            self.backoff = IDLE_BACKOFF.build();
+        }
         (self.swept, self.waiting) = (Instant::now(), uids);
         self.pause
     }

@@ -13,6 +13,7 @@ pub use metrics::Metrics;
 
 use apiserver::Api;
 use apply::Outcome;
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use directory::Entry;
 use futures::FutureExt;
 use protocol::Manifest;
@@ -30,8 +31,10 @@ use tokio::time::{Instant, sleep};
 pub const DIRECTORY: &str = "manifests";
 /// A file is read once two listings in a row show it unchanged, because its writer may not have finished.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before a retry doubles up to this.
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(POLL_INTERVAL)
+    .with_max_delay(Duration::from_secs(30))
+    .without_max_times();
 /// A pass starts no retry after this time, so that a slow webhook delays a changed file by one attempt at most.
 const RETRY_BUDGET: Duration = Duration::from_secs(1);
 /// How long the servers' copies may differ without a warning, while a new version is copied to all of them.
@@ -47,7 +50,8 @@ enum State {
     },
     Failed {
         error: String,
-        delay: Duration,
+        /// The delays after further failures.
+        backoff: ExponentialBackoff,
         retry_at: Instant,
     },
 }
@@ -118,13 +122,14 @@ impl File {
     }
 
     fn fail(&mut self, error: String) {
-        let delay = match self.state {
-            State::Failed { delay, .. } => (delay * 2).min(MAX_RETRY_DELAY),
-            _ => POLL_INTERVAL,
+        let mut backoff = match std::mem::replace(&mut self.state, State::Pending) {
+            State::Failed { backoff, .. } => backoff,
+            _ => RETRY_BACKOFF.build(),
         };
+        let delay = backoff.next().expect("the back-off is endless");
         self.state = State::Failed {
             error,
-            delay,
+            backoff,
             retry_at: Instant::now() + delay,
         };
     }

@@ -276,7 +276,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
     validate_address(&asked.address)?;
     let replica = call.replica();
     let expires_ms = tokens::expiry_ms(replica, asked.ttl_seconds)?;
-    let secret = hex(&replica.ids().salt().0);
+    let secret = hex::encode(replica.ids().salt().0);
     let mut made = None;
     let mut request = call.request();
     let written = write::member(
@@ -590,10 +590,4 @@ fn validate_address(address: &str) -> Result<(), StatusError> {
     Err(StatusError::bad_request(format!(
         "{address:?} is not a valid HOST:PORT for the other servers to connect to"
     )))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes
-        .iter()
-        .fold(String::new(), |text, byte| text + &format!("{byte:02x}"))
 }

@@ -3,7 +3,7 @@
 //! A token is `ID.SECRET.PIN`. The id starts with the role, and the pin is a digest of the authority's public key. The log holds only a
 //! digest of the secret, so every server can check a token and no backup reveals one.
 
-use super::{Settings, body, certificates, conflict, forbidden, hex, servers};
+use super::{Settings, body, certificates, conflict, forbidden, servers};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use apiserver::server_write;
@@ -122,9 +122,13 @@ pub(super) async fn create(
     certificates::authority(call, settings)?;
     let (pin, _) =
         authority::pinned(&settings.ca_pem()).map_err(|why| StatusError::internal(&why))?;
-    let secret = hex(&replica.ids().salt().0);
+    let secret = hex::encode(replica.ids().salt().0);
     let token = Token {
-        id: format!("{}-{}", role.name(), hex(&replica.ids().salt().0[..4])),
+        id: format!(
+            "{}-{}",
+            role.name(),
+            hex::encode(&replica.ids().salt().0[..4])
+        ),
         role,
         digest: digest(&secret),
         expires_ms: expiry_ms(replica, ttl_seconds)?,

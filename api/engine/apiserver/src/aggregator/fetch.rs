@@ -5,6 +5,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,11 +43,16 @@ pub fn identity_headers(user: &User) -> Result<HeaderMap, String> {
 
 /// Capital letters are encoded too, because a header's name loses its case.
 fn escape(key: &str) -> String {
-    let escaped = key.bytes().map(|byte| match byte {
-        b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' => char::from(byte).to_string(),
-        other => format!("%{other:02x}"),
-    });
-    escaped.collect()
+    const ESCAPED: &AsciiSet = &{
+        let mut set = NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+        let mut capital = b'A';
+        while capital <= b'Z' {
+            set = set.add(capital);
+            capital += 1;
+        }
+        set
+    };
+    utf8_percent_encode(key, ESCAPED).to_string()
 }
 
 impl Aggregator {

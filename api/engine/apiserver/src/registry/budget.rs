@@ -1,7 +1,7 @@
 //! Refuses a client's write to a namespace that is over its budget of history.
 
+use bytesize::ByteSize;
 use eventstore::{Actor, View};
-use protocol::Bytesize;
 use replica::retention::budget;
 use replica::{Draft, Replica};
 use types::error::StatusError;
@@ -20,7 +20,7 @@ pub(crate) fn check(
             "namespace {} has exceeded its history budget of {} an hour; try again in {} s. An administrator can change the budget with \
              'reckon retention set --namespace-budget'",
             over.namespace,
-            Bytesize(over.bytes_per_hour),
+            ByteSize(over.bytes_per_hour),
             over.wait_s
         );
         StatusError::too_many_requests(message, over.wait_s.min(RETRY_AFTER_S_MAX) as u32)

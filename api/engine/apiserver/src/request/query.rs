@@ -1,5 +1,6 @@
 //! The query of a request, decoded once: `?labelSelector=a%3Db&watch=1`.
 
+use percent_encoding::percent_decode_str;
 use types::error::{FieldError, StatusError};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,27 +83,12 @@ pub(crate) fn options_invalid(kind: &str, errors: &[FieldError]) -> StatusError 
 
 /// Percent-decoding. What is no valid escape, or no UTF-8, is kept as a client would see it.
 pub(crate) fn decode(text: &str, plus_is_space: bool) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        rest = after;
-        match byte {
-            b'+' if plus_is_space => bytes.push(b' '),
-            b'%' => match after
-                .get(..2)
-                .and_then(|hex| std::str::from_utf8(hex).ok())
-                .and_then(|hex| u8::from_str_radix(hex, 16).ok())
-            {
-                Some(decoded) => {
-                    bytes.push(decoded);
-                    rest = &after[2..];
-                }
-                None => bytes.push(byte),
-            },
-            byte => bytes.push(byte),
-        }
+    let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    if plus_is_space && text.contains('+') {
+        decoded(&text.replace('+', " "))
+    } else {
+        decoded(text)
     }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]
@@ -111,8 +97,9 @@ mod tests {
 
     #[test]
     fn queries_are_decoded_once() {
-        let query =
-            Query::parse("labelSelector=a%3Db%2Cc&x=1+2&watch=1&empty&off=False&limit=5&bad=%zz");
+        let query = Query::parse(
+            "labelSelector=a%3Db%2Cc&x=1+2&watch=1&empty&off=False&limit=5&bad=%zz&sign=%+1&plus=%2B",
+        );
         let rows = [
             ("labelSelector", Some("a=b,c")),
             ("x", Some("1 2")),
@@ -120,6 +107,8 @@ mod tests {
             ("empty", Some("")),
             ("none", None),
             ("bad", Some("%zz")),
+            ("sign", Some("% 1")),
+            ("plus", Some("+")),
         ];
         for (name, value) in rows {
             assert_eq!(query.get(name), value, "{name}");

@@ -112,7 +112,7 @@ mod tests {
         check(
             100,
             &[Some(50), Some(0)],
-            "only 1 of 3 servers have enough space: server-2 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB; server-3 has 0 bytes free",
+            "only 1 of 3 servers have enough space: server-2 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB; server-3 has 0 B free",
         );
         check(
             50,

@@ -11,14 +11,17 @@ use crate::Replica;
 use crate::damage::Marker;
 use crate::health;
 use crate::rebuild_status::Phase;
+use backon::{BackoffBuilder, ExponentialBuilder};
 use seams::Peer;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const CHECK_INTERVAL_MS: u64 = 1_000;
 /// The back-off after a failed attempt. It doubles up to the maximum, because an attempt may read and copy everything.
-const RETRY_MIN: Duration = Duration::from_secs(2);
-const RETRY_MAX: Duration = Duration::from_secs(600);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(2))
+    .with_max_delay(Duration::from_secs(600))
+    .without_max_times();
 const CLEAN_UP_RETRY: Duration = Duration::from_secs(10);
 
 /// Rebuilds this server whenever it is damaged. Never returns.
@@ -48,7 +51,10 @@ pub async fn run(replica: Replica) {
                     pause += Duration::from_millis(delay_ms);
                 }
                 Outcome::Failed => {
-                    pause = RETRY_MAX.min(RETRY_MIN * (1 << failures.min(16)));
+                    pause = RETRY_BACKOFF
+                        .build()
+                        .nth(failures)
+                        .expect("the back-off is endless");
                     failures += 1;
                 }
             }

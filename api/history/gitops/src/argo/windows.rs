@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Datelike, Timelike};
 use encoding::duration::{self, SECOND, Units};
+use encoding::wildcard::matches;
 use eventstore::Time;
 use serde_json::Value;
 use types::cron::Schedule;
@@ -61,22 +62,6 @@ fn covers(window: &Value, application: &Manager) -> bool {
     results.contains(&true)
 }
 
-/// Only `*` is special. A pattern with other wildcards matches nothing, so its manager counts as able to sync.
-fn matches(pattern: &str, value: &str) -> bool {
-    let Some((prefix, rest)) = pattern.split_once('*') else {
-        return pattern == value;
-    };
-    let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = value
-        .strip_prefix(prefix)
-        .and_then(|it| it.strip_suffix(suffix));
-
-    let mut parts = middle.split('*');
-    let left =
-        inner.and_then(|inner| parts.try_fold(inner, |left, part| Some(left.split_once(part)?.1)));
-    left.is_some()
-}
-
 /// None if its schedule or duration is invalid.
 fn is_open(window: &Value, now: Time) -> Option<bool> {
     let Ok(Schedule::Calendar(calendar)) = Schedule::parse(text(&window["schedule"])) else {
@@ -118,22 +103,6 @@ mod tests {
         for (schedule, duration, zone, expected) in rows {
             let window = json!({"schedule": schedule, "duration": duration, "timeZone": zone});
             assert_eq!(is_open(&window, now), expected, "{window}");
-        }
-    }
-
-    #[test]
-    fn a_star_matches_any_text() {
-        let rows = [
-            ("*", "shop", true),
-            ("shop", "shop", true),
-            ("shop", "shops", false),
-            ("*-prod", "shop-prod", true),
-            ("a*b*c", "a-b-c", true),
-            ("a*b*c", "a-c", false),
-            ("ab*b", "ab", false),
-        ];
-        for (pattern, value, expected) in rows {
-            assert_eq!(matches(pattern, value), expected, "{pattern} {value}");
         }
     }
 }

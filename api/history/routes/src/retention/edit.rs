@@ -2,9 +2,10 @@
 
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
+use bytesize::ByteSize;
 use eventstore::{Retain, Retention, RetentionPolicy, Text};
+use protocol::RetentionRequest;
 use protocol::retention_syntax as syntax;
-use protocol::{Bytesize, RetentionRequest};
 use replica::retention::defaults;
 use std::collections::BTreeMap;
 use types::error::StatusError;
@@ -34,8 +35,8 @@ impl Edit {
         if let Some(bytes @ 1..MAX_BYTES_MIN) = asked.max_bytes {
             return Err(StatusError::bad_request(format!(
                 "a size bound of {} is too small: the least is {}",
-                Bytesize(bytes),
-                Bytesize(MAX_BYTES_MIN)
+                ByteSize(bytes),
+                ByteSize(MAX_BYTES_MIN)
             )));
         }
         let parse = |text: &str| syntax::parse(text).map_err(StatusError::bad_request);

@@ -1,7 +1,8 @@
 //! The size of history, the retention flags and the warnings about the size bound, as one server's status shows them.
 
+use bytesize::ByteSize;
+use protocol::HistorySize;
 use protocol::retention_syntax as syntax;
-use protocol::{Bytesize, HistorySize};
 use replica::Replica;
 use replica::retention::plan::Blocker;
 
@@ -56,8 +57,8 @@ fn over_bound_warning(replica: &Replica) -> Option<String> {
     let size = state.size().filter(|size| size.bytes > max_bytes)?;
     Some(format!(
         "history takes {}, over its size bound of {}, {}",
-        Bytesize(size.bytes),
-        Bytesize(max_bytes),
+        ByteSize(size.bytes),
+        ByteSize(max_bytes),
         blocked_by(&state.blocker()?)
     ))
 }
@@ -84,7 +85,7 @@ pub(super) fn small_disk_warning(replica: &Replica, max_bytes: Option<u64>) -> O
         "{}'s disk of {} is less than twice the size bound of history, {}, and may fill up: enlarge it, or lower the bound with \
          'reckon retention set --max-size'",
         replica.name(),
-        Bytesize(total),
-        Bytesize(max_bytes)
+        ByteSize(total),
+        ByteSize(max_bytes)
     ))
 }

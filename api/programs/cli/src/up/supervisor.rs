@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use nix::sys::signal::Signal;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -16,8 +17,10 @@ use client::exit_code::REMOVED;
 use super::directory::Directory;
 use super::member::{self, Exit, Role, Running, Spec, pid_file};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const RESTART_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(500))
+    .with_max_delay(Duration::from_secs(30))
+    .without_max_times();
 /// A member that has run as long begins again with the first pause.
 const STEADY: Duration = Duration::from_secs(60);
 /// For a member that clears away what a former run left.
@@ -35,8 +38,8 @@ pub struct Supervisor {
 struct Member {
     spec: Spec,
     state: State,
-    /// Before the next start.
-    pause: Duration,
+    /// The pauses before the next starts.
+    backoff: ExponentialBackoff,
     /// Its end was asked for.
     asked_to_stop: bool,
     /// How its last run ended: what ended badly, or without being asked, may have left something behind. An agent that somebody else
@@ -88,7 +91,7 @@ impl Supervisor {
         self.members.push(Member {
             spec,
             state: State::Down,
-            pause: FIRST_PAUSE,
+            backoff: RESTART_BACKOFF.build(),
             asked_to_stop: false,
             ended_well: true,
         });
@@ -224,7 +227,7 @@ impl Supervisor {
         let member = &mut self.members[ended.member];
         self.directory.remove(&pid_file(&member.spec.name));
         if matches!(member.state, State::Running { since, .. } if since.elapsed() >= STEADY) {
-            member.pause = FIRST_PAUSE;
+            member.backoff = RESTART_BACKOFF.build();
         }
         member.state = State::Down;
         let succeeded = ended.status.as_ref().is_ok_and(|status| status.success());
@@ -248,8 +251,7 @@ impl Supervisor {
 
     fn pause(&mut self, index: usize) -> Duration {
         let member = &mut self.members[index];
-        let pause = member.pause;
-        member.pause = (pause * 2).min(LONGEST_PAUSE);
+        let pause = member.backoff.next().expect("the back-off is endless");
         member.state = State::Pausing {
             until: Instant::now() + pause,
         };

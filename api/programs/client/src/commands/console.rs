@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;
 use std::pin::pin;
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,7 +71,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let text = || format!("The console is at {link}\nPress Ctrl-C to stop it.\n");
     output::print(args.connection.output, &json!({"url": link}), text)?;
     if !args.no_browser {
-        tokio::spawn(open_browser(guard.launch_link(port)));
+        let link = guard.launch_link(port);
+        tokio::task::spawn_blocking(move || open_browser(&link));
     }
     let proxy = Arc::new(Proxy { guard, client });
     let mut connections = JoinSet::new();
@@ -99,20 +100,11 @@ async fn listen(port: Option<u16>) -> Result<TcpListener> {
         .with_context(|| format!("failed to listen on 127.0.0.1:{wanted}; choose another --port"))
 }
 
-async fn open_browser(link: String) {
-    let opener = if cfg!(target_os = "macos") {
-        "open"
-    } else {
-        "xdg-open"
-    };
-    let mut command = tokio::process::Command::new(opener);
-    // In a process group of its own, so that Ctrl-C does not close the browser.
-    command.arg(link).process_group(0).stdin(Stdio::null());
-    command.stdout(Stdio::null()).stderr(Stdio::null());
-    if !command.status().await.is_ok_and(|status| status.success()) {
-        output::eprint_line(&format!(
-            "failed to open a browser with {opener}; open the link yourself"
-        ));
+fn open_browser(link: &str) {
+    // Detached, so that Ctrl-C does not close the browser.
+    if open::that_detached(link).is_err() {
+        // The error would repeat the link's secret.
+        output::eprint_line("failed to open a browser; open the link yourself");
     }
 }
 

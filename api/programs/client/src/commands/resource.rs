@@ -4,6 +4,7 @@
 //! first.
 
 use anyhow::{Context, Result, bail};
+pub use encoding::uri::escape;
 use protocol::Resource;
 use serde_json::Value;
 
@@ -147,20 +148,6 @@ pub async fn kind_or_object(client: &Client, word: String) -> Result<String> {
     } else {
         word
     })
-}
-
-/// For a query or a path's segment: all but unreserved characters (RFC 3986, 2.3).
-pub fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                escaped.push(byte as char)
-            }
-            _ => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
 }
 
 /// (group, version, path of its resource list); the core group, then the others in the order in which the server names them.

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
+use bytesize::ByteSize;
 use clap::Subcommand;
-use protocol::{
-    Bytesize, Change, HistorySize, Received, RetentionChange, RetentionReport, RetentionRequest,
-};
+use protocol::{Change, HistorySize, Received, RetentionChange, RetentionReport, RetentionRequest};
 
 use super::member::server_message;
 use super::search::Search;
@@ -213,7 +212,7 @@ fn request(settings: Settings, dry_run: bool) -> Result<RetentionRequest> {
 fn text(report: &RetentionReport) -> String {
     let row = |name: &str, keep: &str| vec![name.to_owned(), keep.to_owned()];
     let size = |bytes: Option<u64>, unit: &str| {
-        bytes.map_or("off".to_owned(), |it| format!("{}{unit}", Bytesize(it)))
+        bytes.map_or("off".to_owned(), |it| format!("{}{unit}", ByteSize(it)))
     };
     let mut rows = vec![row("all", &report.all)];
     let resources = report.resources.iter();
@@ -246,7 +245,7 @@ fn effect(change: &RetentionChange) -> String {
     let freed = match change.freed_bytes {
         None => "an unknown amount of space".to_owned(),
         Some(0) => "no space now".to_owned(),
-        Some(bytes) => format!("about {} on each server", Bytesize(bytes)),
+        Some(bytes) => format!("about {} on each server", ByteSize(bytes)),
     };
     let kept = kept_from(change.horizon, &change.horizons);
     let kept = kept.map(|kept| format!(" History {keeps} kept {kept}."));
@@ -270,16 +269,16 @@ pub(super) fn outlook(size: &HistorySize) -> String {
     let age = |age_s: u64| {
         kinds::age::human(i64::try_from(age_s.saturating_mul(1_000)).unwrap_or(i64::MAX))
     };
-    let bound = size.max_bytes.map(|max| format!(" of {}", Bytesize(max)));
+    let bound = size.max_bytes.map(|max| format!(" of {}", ByteSize(max)));
     let reach = match size.reach_s {
         Some(reach_s) => format!("will reach back about {}", age(reach_s)),
         None => "nothing limits it but the disk".to_owned(),
     };
     format!(
         "History takes about {}{} and grows by {} a day. It covers {}, and {reach}.",
-        Bytesize(size.bytes),
+        ByteSize(size.bytes),
         bound.unwrap_or_default(),
-        Bytesize(size.growth_bytes_per_day),
+        ByteSize(size.growth_bytes_per_day),
         age(size.age_s)
     )
 }

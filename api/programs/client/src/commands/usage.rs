@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use protocol::{Bytesize, Received, UsageReport, UsageShare};
+use bytesize::ByteSize;
+use protocol::{Received, UsageReport, UsageShare};
 
 use super::member::server_message;
 use crate::connection::Connection;
@@ -37,7 +38,7 @@ fn text(report: &UsageReport) -> String {
         "Revisions {} to {} take about {}.",
         report.from,
         report.to,
-        Bytesize(report.bytes)
+        ByteSize(report.bytes)
     );
     if report.sampled {
         text += " All figures are estimates from a sample.";
@@ -48,7 +49,7 @@ fn text(report: &UsageReport) -> String {
         let name = Some(share.name.as_str()).filter(|name| !name.is_empty());
         vec![
             name.unwrap_or("<none>").to_owned(),
-            Bytesize(share.bytes).to_string(),
+            ByteSize(share.bytes).to_string(),
             format!("{percent:.0}%"),
             share.changes.to_string(),
         ]

@@ -3,6 +3,7 @@
 use super::plan::{Item, Meta, OwnerState, Owners, Place};
 use apiserver::Api;
 use apiserver::aggregator::ApiService;
+use encoding::uri::escape;
 use eventstore::{Key, Object, View};
 use http::{Method, StatusCode};
 use memchr::memmem::Finder;
@@ -235,10 +236,6 @@ fn local_owner(api: &Api, view: &View, namespace: &str, reference: &Value) -> Op
     }
 }
 
-fn escaped(part: &str) -> String {
-    String::from_iter(url::form_urlencoded::byte_serialize(part.as_bytes())).replace('+', "%20")
-}
-
 impl Resource {
     fn path(&self, namespace: &str, name: &str) -> String {
         let scope = if self.is_namespaced && !namespace.is_empty() {
@@ -259,7 +256,7 @@ impl Resource {
             parts
                 .iter()
                 .filter(|part| !part.is_empty())
-                .flat_map(|part| ["/".to_owned(), escaped(part)]),
+                .flat_map(|part| ["/".to_owned(), escape(part)]),
         )
     }
 
@@ -285,7 +282,7 @@ impl Resource {
                     ));
                 }
             }
-            token = escaped(text(&page["metadata"]["continue"]));
+            token = escape(text(&page["metadata"]["continue"]));
             if token.is_empty() {
                 return Ok(());
             }

@@ -198,7 +198,7 @@ async fn bad_requests_change_nothing_and_concurrent_ones_are_merged() {
             json!({"resources": {"cm": "1d", "ConfigMap": "2d"}}),
             "configmaps is given twice",
         ),
-        (json!({"maxBytes": 50}), "50 bytes is too small"),
+        (json!({"maxBytes": 50}), "50 B is too small"),
     ] {
         let (code, answer) = server.json("POST", POLICY, request).await;
         let message = answer["message"].as_str().unwrap_or_default();

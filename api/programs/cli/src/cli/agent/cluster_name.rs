@@ -55,8 +55,7 @@ fn digests(ca_pem: &[u8]) -> Vec<String> {
     let digest = |der: CertificateDer| {
         let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
         let digest = Sha256::digest(certificate.public_key().raw);
-        let hex = digest[..6].iter().map(|byte| format!("{byte:02x}"));
-        Some(hex.collect::<String>())
+        Some(hex::encode(&digest[..6]))
     };
     let bundle = CertificateDer::pem_slice_iter(ca_pem).flatten();
     bundle.filter_map(digest).collect()

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use agent::node::monitoring::listener::{Port, SharedCertificates};
 use anyhow::{Context, Result};
+use backon::{BackoffBuilder, ExponentialBuilder};
 use chrono::Utc;
 use security::authority::renewal::{self, Due};
 use security::authority::{check, ends_s};
@@ -18,8 +19,10 @@ use super::rotation;
 
 pub const FILE: &str = "serving.pem";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const RETRY_MIN: Duration = Duration::from_secs(5);
-const RETRY_MAX: Duration = Duration::from_secs(900);
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(5))
+    .with_max_delay(Duration::from_secs(900))
+    .without_max_times();
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -113,7 +116,7 @@ fn store(file: &Path, certificate: &str, key: &str) -> Result<()> {
 
 /// Never returns.
 async fn renew(node: Node, address: IpAddr, file: PathBuf, data_dir: PathBuf) {
-    let mut delay = RETRY_MIN;
+    let mut backoff = RETRY_BACKOFF.build();
     loop {
         sleep(CHECK_INTERVAL).await;
         let (held, ca) = (
@@ -128,7 +131,7 @@ async fn renew(node: Node, address: IpAddr, file: PathBuf, data_dir: PathBuf) {
             })
         );
         if address.is_loopback() || (lasts && check::has_name(&held, &address.to_string())) {
-            delay = RETRY_MIN;
+            backoff = RETRY_BACKOFF.build();
             continue;
         }
         let renewed = async {
@@ -147,7 +150,6 @@ async fn renew(node: Node, address: IpAddr, file: PathBuf, data_dir: PathBuf) {
             }
         }
         // Also after a success, because a server of an earlier release signs with another issuer.
-        sleep(delay).await;
-        delay = RETRY_MAX.min(delay * 2);
+        sleep(backoff.next().expect("the back-off is endless")).await;
     }
 }

@@ -3,6 +3,8 @@
 //! The actor is never shortened. Output to a pipe or a file is always a table, whatever its width.
 
 use protocol::{Actor, Change, Folded, Received};
+use textwrap::{Options, WordSplitter};
+use unicode_width::UnicodeWidthStr;
 
 use super::links;
 use crate::commands::columns::{WIDE, detail};
@@ -104,7 +106,7 @@ impl Table {
         self.columns.resize(header.len() - 1, 0);
         for row in rows.iter().chain([&header]) {
             for (column, cell) in self.columns.iter_mut().zip(row) {
-                *column = width_of(cell).max(*column);
+                *column = cell.width().max(*column);
             }
         }
         if let Some(change) = self.columns.get_mut(change_column) {
@@ -246,7 +248,7 @@ impl Table {
             };
             let cell = shorten(cell, if self.is_wide { usize::MAX } else { *column });
             line += &cell;
-            line += &" ".repeat(column.saturating_sub(width_of(&cell)));
+            line += &" ".repeat(column.saturating_sub(cell.width()));
             line += GAP;
         }
         shorten(line.trim_end(), self.width.unwrap_or(usize::MAX)) + "\n"
@@ -326,47 +328,21 @@ fn who(item: &Change) -> String {
     }
 }
 
-/// An upper bound: from the first block with wide characters on, all but Latin letters, punctuation and arrows count as two columns.
-fn width_of_char(character: char) -> usize {
-    match character {
-        '\0'..'\u{1100}' | '\u{1e00}'..'\u{2300}' => 1,
-        _ => 2,
-    }
-}
-
-fn width_of(text: &str) -> usize {
-    text.chars().map(width_of_char).sum()
-}
-
-/// The length in bytes of the longest prefix that fits `width`.
-fn fitting(text: &str, width: usize) -> usize {
-    let mut used = 0;
-    let overflow = text.char_indices().find(|(_, character)| {
-        used += width_of_char(*character);
-        used > width
-    });
-    overflow.map_or(text.len(), |(index, _)| index)
-}
-
 fn shorten(text: &str, width: usize) -> String {
-    match fitting(text, width) == text.len() {
-        true => text.to_owned(),
-        false => format!("{}…", &text[..fitting(text, width - 1)]),
+    if text.width() <= width {
+        return text.to_owned();
     }
+
+    let ends = Vec::from_iter(text.char_indices().map(|(index, _)| index));
+    let fitting = ends.partition_point(|end| text[..*end].width() < width);
+    format!("{}…", &text[..ends[fitting.saturating_sub(1)]])
 }
 
-/// Breaks at spaces where it can. `width` is at least 2.
-fn wrap(mut text: &str, width: usize) -> Vec<String> {
-    let mut lines = Vec::new();
-    while !text.is_empty() {
-        let mut end = fitting(text, width);
-        if end < text.len() && !text[end..].starts_with(' ') {
-            end = text[..end].rfind(' ').map_or(end, |space| space + 1);
-        }
-        lines.push(text[..end].trim_end().to_owned());
-        text = text[end..].trim_start();
-    }
-    lines
+/// Breaks at spaces where it can. A name stays whole at its hyphens, so that it can be copied.
+fn wrap(text: &str, width: usize) -> Vec<String> {
+    let options = Options::new(width).word_splitter(WordSplitter::NoHyphenation);
+    let lines = textwrap::wrap(text, options);
+    lines.into_iter().map(String::from).collect()
 }
 
 #[cfg(test)]
@@ -410,6 +386,22 @@ REVISION   TIME   ACTOR                     OBJECT        INTENT    CHANGE
     }
 
     #[test]
+    fn text_is_cut_and_wrapped_by_its_width_on_a_terminal() {
+        for (text, expected) in [
+            ("abcde", "abcde"),
+            ("abcdef", "abcd…"),
+            ("界界界", "界界…"),
+            ("a界界界", "a界…"),
+            ("✓✓✓✓✓", "✓✓✓✓✓"),
+            ("abcde\u{301}", "abcde\u{301}"),
+        ] {
+            assert_eq!(shorten(text, 5), expected);
+        }
+        assert_eq!(wrap("of web-server-1", 12), ["of", "web-server-1"]);
+        assert_eq!(wrap("界界界", 5), ["界界", "界"]);
+    }
+
+    #[test]
     fn every_width_is_kept_and_shows_the_impersonator() {
         for width in MIN_WIDTH..200 {
             let mut table = Table::new(Scope::Cluster, Some(width));
@@ -418,7 +410,7 @@ REVISION   TIME   ACTOR                     OBJECT        INTENT    CHANGE
                 other: 1,
             };
             let text = table.rows(&items()) + &table.folded(folded);
-            assert!(text.lines().all(|line| width_of(line) <= width), "{text}");
+            assert!(text.lines().all(|line| line.width() <= width), "{text}");
             let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
             assert_eq!(words.matches("admin as bob").count(), 2, "{text}");
             assert!(words.contains("12 status updates and 1 routine change by"));

@@ -1,6 +1,7 @@
 //! The servers' free space and sync latency, and the growth of history. The limits follow `examples/prometheus/alerts.yaml`.
 
-use protocol::{Bytesize, HistorySize};
+use bytesize::ByteSize;
+use protocol::HistorySize;
 
 use super::metrics;
 use super::survey::{Server, Survey};
@@ -39,8 +40,8 @@ fn space(server: &Server) -> Result<Option<Row>, String> {
     let message = format!(
         "{} has {} free, and refuses writes below {}",
         server.name(),
-        Bytesize(free),
-        Bytesize(reserve)
+        ByteSize(free),
+        ByteSize(reserve)
     );
     let remedy = "enlarge the disk, or keep less history with 'reckon retention set'";
     Ok(
@@ -78,12 +79,12 @@ fn growth(size: &HistorySize, headroom: Option<u64>) -> Row {
     let weekly = size.growth_bytes_per_day.saturating_mul(7);
     let left = size.max_bytes.map(|max| max.saturating_sub(size.bytes));
     let added = weekly.min(left.unwrap_or(u64::MAX));
-    let bound = size.max_bytes.map(|max| format!(" of {}", Bytesize(max)));
+    let bound = size.max_bytes.map(|max| format!(" of {}", ByteSize(max)));
     let summary = format!(
         "history takes {}{} and grows by {} a day",
-        Bytesize(size.bytes),
+        ByteSize(size.bytes),
         bound.unwrap_or_default(),
-        Bytesize(size.growth_bytes_per_day)
+        ByteSize(size.growth_bytes_per_day)
     );
     if size
         .max_bytes

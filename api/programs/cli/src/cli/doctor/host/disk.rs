@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use agent::resources::config::{DEFAULT_EVICTION_HARD, EVICTION_HARD_VARIABLE};
 use agent::resources::thresholds::{Signal, parse_thresholds};
 use anyhow::Result;
+use bytesize::ByteSize;
 use clap::{Args as _, FromArgMatches};
-use protocol::Bytesize;
 
 use crate::cli::doctor::limits::Limits;
 use crate::cli::doctor::report::{Check, Row};
@@ -51,9 +51,9 @@ pub fn space(part: &Part) -> Row {
     };
     let message = format!(
         "{directory} has {} free of {}; {effect} below {}",
-        Bytesize(free),
-        Bytesize(total),
-        Bytesize(needed)
+        ByteSize(free),
+        ByteSize(total),
+        ByteSize(needed)
     );
     let remedy = "free space, enlarge the disk, or choose a --data-dir on another disk";
     if free < needed {

@@ -49,11 +49,7 @@ impl std::fmt::Display for Done {
 
 /// In the version of `object`.
 pub fn path(key: &Key, object: &Value) -> String {
-    format!(
-        "{}/{}",
-        collection(key, object),
-        escape(&key.name).replace('+', "%20")
-    )
+    format!("{}/{}", collection(key, object), escape(&key.name))
 }
 
 fn collection(key: &Key, object: &Value) -> String {
