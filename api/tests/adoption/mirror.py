@@ -70,7 +70,7 @@ def a_bad_rollout_is_found_and_undone(peer: Peer) -> None:
     pod = "kubectl get pods -o json | jq -er '.items[] | select(.spec.nodeSelector).metadata.name'"
     shows(mirror, f"reckon why pod/$({pod})", r"admin as ann by kubectl \(exact\)")
     bad = revision(peer, "deployment/web", '.actor.name == "ann"')
-    shows(mirror, f"reckon diff deployment/web --from {int(bad) - 1}", "nodeSelector")
+    shows(mirror, f"reckon diff deployment/web --since {int(bad) - 1}", "nodeSelector")
     shows(mirror, f"reckon undo {bad} >undo.yaml", "Nothing was changed")
     assert source.get(path)["spec"]["template"] != good
     source.run("kubectl apply -f undo.yaml")
@@ -213,7 +213,7 @@ def a_late_author_is_joined_and_secrets_are_sealed(peer: Peer) -> None:
     shows(mirror, f"reckon undo {deletion} --show-secrets", "aHVudGVyMg")
     mirror.run("grep -r aHVudGVyMg reckon-mirror", code=1)
     shows(mirror, f"reckon history --backup {archive} deployment/web", "ann")
-    mirror.run(f"reckon verify; reckon backup verify --from {archive}; reckon retention set --renewals 1s")
+    mirror.run(f"reckon verify; reckon backup verify --backup {archive}; reckon retention set --renewals 1s")
     fork = peer.spawn("reckon", "fork", "--kubeconfig", str(mirror.kubeconfig), "--data-dir=fork")
     shows(source, "kubectl --kubeconfig fork/admin.kubeconfig scale deployment web --replicas 2", "scaled")
     fork.kill()

@@ -112,13 +112,13 @@ fn a_cluster_as_of_a_moment() {
         "only what is new: {first} then {second}"
     );
     let last = second["revision"].as_u64().unwrap();
-    let listed = cluster.reckon_json(&["backup", "list", "--from", &url]);
+    let listed = cluster.reckon_json(&["backup", "list", "--backup", &url]);
     assert_eq!(
         (&listed["items"][0]["last"], &listed["items"][0]["first"]),
         (&json!(last), &json!(1)),
         "{listed}"
     );
-    let verified = cluster.reckon_json(&["backup", "verify", "--from", &url]);
+    let verified = cluster.reckon_json(&["backup", "verify", "--backup", &url]);
     assert_eq!(verified["digest"], second["digest"]);
     verifying_breaks_off(&url, place.path());
     damaged_files_are_named(&cluster, place.path(), &listed);
@@ -139,7 +139,7 @@ fn a_cluster_as_of_a_moment() {
         let arguments = [
             "recover",
             "--without-nodes",
-            "--from",
+            "--backup",
             &url,
             "--data-dir",
             &directory,
@@ -279,7 +279,7 @@ fn verifying_breaks_off(url: &str, place: &Path) {
     let loads = || there().any(|folder| folder.path().join("stretch-1").exists());
     let verify = || {
         let mut command = Command::new(reckon());
-        command.args(["backup", "verify", "--from", url]);
+        command.args(["backup", "verify", "--backup", url]);
         interrupted(command.env("TMPDIR", &temporary), loads)
     };
     let mut output = verify();
@@ -301,7 +301,7 @@ fn verifying_breaks_off(url: &str, place: &Path) {
 fn breaks_off(url: &str, directory: &Path) {
     let restore = || {
         let mut command = Command::new(reckon());
-        command.args(["recover", "--without-nodes", "--from", url, "--data-dir"]);
+        command.args(["recover", "--without-nodes", "--backup", url, "--data-dir"]);
         command.arg(directory);
         interrupted(&mut command, || directory.join("restored").exists())
     };
@@ -325,19 +325,20 @@ fn its_backup_lies_beside(cluster: &Cluster, url: &str, old: &Value, of_old: &Va
     let made = cluster.reckon_json(&["backup", "create", "--to", url]);
     assert_ne!(made["cluster"], *old);
     let both = [old, &made["cluster"]].map(|id| id.as_str().unwrap());
-    let listed = cluster.reckon_json(&["backup", "list", "--from", url]);
+    let listed = cluster.reckon_json(&["backup", "list", "--backup", url]);
     let items = listed["items"].as_array().unwrap().iter();
     let there: BTreeSet<_> = items
         .map(|item| item["cluster"].as_str().unwrap())
         .collect();
     assert_eq!(there, BTreeSet::from(both), "{listed}");
 
-    let planned = cluster.reckon_json(&["recover", "--without-nodes", "--from", url, "--dry-run"]);
+    let planned =
+        cluster.reckon_json(&["recover", "--without-nodes", "--backup", url, "--dry-run"]);
     assert_eq!(
         planned["before"], made["cluster"],
         "the descendant is the default"
     );
-    let verify = ["backup", "verify", "--from", url, "--cluster", both[0]];
+    let verify = ["backup", "verify", "--backup", url, "--cluster", both[0]];
     assert_eq!(cluster.reckon_json(&verify)["digest"], of_old["digest"]);
 }
 
@@ -358,10 +359,10 @@ fn made_often_it_has_few_files() {
         last = cluster.reckon_json(&["backup", "create", "--to", &url]);
         written += last["files"].as_u64().unwrap();
     }
-    let listed = cluster.reckon_json(&["backup", "list", "--from", &url]);
+    let listed = cluster.reckon_json(&["backup", "list", "--backup", &url]);
     let there = listed["items"][0]["files"].as_u64().unwrap();
     assert!(there + 7 <= written, "{there} of {written}: {listed}");
-    let verified = cluster.reckon_json(&["backup", "verify", "--from", &url]);
+    let verified = cluster.reckon_json(&["backup", "verify", "--backup", &url]);
     assert_eq!(verified["digest"], last["digest"], "{verified}");
     cluster.stop();
 }
@@ -404,14 +405,14 @@ fn a_moment_from_before_a_gap() {
     });
     let second = cluster.reckon_json(&["backup", "create", "--to", &url]);
     let last = second["revision"].as_u64().unwrap();
-    let listed = cluster.reckon_json(&["backup", "list", "--from", &url]);
+    let listed = cluster.reckon_json(&["backup", "list", "--backup", &url]);
     let items = listed["items"].as_array().unwrap();
     let ends: Vec<&Value> = items.iter().map(|item| &item["last"]).collect();
     assert_eq!(ends, [&json!(before), &json!(last)], "{listed}");
     assert_eq!(listed["gaps"][0]["first"], json!(before + 1), "{listed}");
-    let said = said_by(&cluster.reckon(&["backup", "list", "--from", &url]));
+    let said = said_by(&cluster.reckon(&["backup", "list", "--backup", &url]));
     assert!(said.contains("are missing.\n"), "{said}");
-    let verified = cluster.reckon_json(&["backup", "verify", "--from", &url]);
+    let verified = cluster.reckon_json(&["backup", "verify", "--backup", &url]);
     assert_eq!(verified["ok"], json!(true), "{verified}");
     assert_eq!(verified["digest"], second["digest"], "{verified}");
     let digests = verified["stretches"].as_array().unwrap();
@@ -426,7 +427,7 @@ fn a_moment_from_before_a_gap() {
         let arguments = [
             "recover",
             "--without-nodes",
-            "--from",
+            "--backup",
             &url,
             "--data-dir",
             &directory,
@@ -566,7 +567,7 @@ fn damaged_files_are_named(cluster: &Cluster, place: &Path, listed: &Value) {
     content[middle] ^= 1;
     fs::write(&files[0], content).unwrap();
     let url = format!("file://{}", damaged.display());
-    let output = cluster.reckon(&["backup", "verify", "--from", &url]);
+    let output = cluster.reckon(&["backup", "verify", "--backup", &url]);
     let (said, name) = (
         said_by(&output),
         files[0].file_name().unwrap().to_string_lossy(),
@@ -576,6 +577,6 @@ fn damaged_files_are_named(cluster: &Cluster, place: &Path, listed: &Value) {
         "{said}"
     );
     fs::remove_file(&files[0]).unwrap();
-    let said = said_by(&cluster.reckon(&["backup", "verify", "--from", &url]));
+    let said = said_by(&cluster.reckon(&["backup", "verify", "--backup", &url]));
     assert!(said.contains("are missing before it"), "{said}");
 }

@@ -140,7 +140,7 @@ fn a_definition_is_served_deleted_and_restored() {
     std::fs::remove_dir_all(cluster.path("")).unwrap();
     let directory = cluster.path("server-1");
     let line = format!(
-        "recover --without-nodes --from {backup} --at {full} --data-dir {}",
+        "recover --without-nodes --backup {backup} --at {full} --data-dir {}",
         directory.display()
     );
     reckon(&cluster, &line, true);
@@ -279,10 +279,10 @@ fn read_the_past(cluster: &Cluster, before: &str, first: &str, full: &str) {
         ("history wg/a -n shop".to_owned(), "spec.size"),
         ("history widgets -n shop".to_owned(), "held"),
         (
-            format!("diff widget/a -n shop --from {first} --to {full}"),
+            format!("diff widget/a -n shop --since {first} --until {full}"),
             "size: 2",
         ),
-        (format!("diff -n shop --from {full}"), "held"),
+        (format!("diff -n shop --since {full}"), "held"),
         (
             format!("blame widgets.example.com/a -n shop --at {full}"),
             "spec.size",

@@ -175,7 +175,7 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
     fs::rename(&unmounted, &backups).unwrap();
 
     let data_dir = place.path().join("new");
-    let recover = ["recover", "--from", &url, "--data-dir", &text(&data_dir)];
+    let recover = ["recover", "--backup", &url, "--data-dir", &text(&data_dir)];
     assert_refused(&cluster.reckon(&recover), "--recovery-key-file");
     let restored = cluster.reckon_json(
         &[
@@ -231,7 +231,7 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
     let verified = cluster.reckon_json(&[
         "backup",
         "verify",
-        "--from",
+        "--backup",
         &url,
         "--recovery-key-file",
         &key,
@@ -299,7 +299,7 @@ fn a_replaced_recovery_key_follows_a_new_ca_and_a_recovery_from_disk() {
         cluster.reckon(&[
             "backup",
             "verify",
-            "--from",
+            "--backup",
             url,
             "--recovery-key-file",
             key,
@@ -310,7 +310,7 @@ fn a_replaced_recovery_key_follows_a_new_ca_and_a_recovery_from_disk() {
         &verify(&text(&cluster.kubeconfig())),
         "is not a recovery key",
     );
-    let from = ["--from", url, "--recovery-key-file", &new];
+    let from = ["--backup", url, "--recovery-key-file", &new];
     let restored = cluster.reckon_json(
         &[
             &["recover", "--without-nodes", "--data-dir", &recovered][..],
@@ -399,7 +399,7 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
         let restore = [
             "recover",
             "--without-nodes",
-            "--from",
+            "--backup",
             &url,
             "--data-dir",
             &text(&data_dir),

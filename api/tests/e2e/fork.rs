@@ -118,7 +118,7 @@ fn a_fork_has_the_past_and_leaves_its_source_alone() {
     let kept = cluster.path("kept").display().to_string();
 
     let live = ["--at", &at];
-    let backup = ["--at", &at, "--from", &url, "--data-dir", &kept];
+    let backup = ["--at", &at, "--backup", &url, "--data-dir", &kept];
     for (arguments, signal) in [(&live[..], Signal::SIGHUP), (&backup, Signal::SIGINT)] {
         let fork = Fork::start(&cluster, arguments);
         assert_eq!(fork.ready["at"].to_string(), at);
@@ -187,7 +187,7 @@ fn refusals(cluster: &Cluster, kept: &str, url: &str) {
         (&["--data-dir", &used], "is not empty"),
         (&["--data-dir", &new, "--at", "900000"], "is in the future"),
         (
-            &["--data-dir", &new, "--at", "900000", "--from", url],
+            &["--data-dir", &new, "--at", "900000", "--backup", url],
             "the archive ends at",
         ),
     ] {

@@ -70,7 +70,7 @@ fn back_up_a_shop(url: &str) -> String {
         "{said}"
     );
     // Uploading an object does not alter it.
-    let same = cluster.reckon_json(&["restore", "--from", url, "-n", "shop"]);
+    let same = cluster.reckon_json(&["restore", "--backup", url, "-n", "shop"]);
     assert_eq!((&same["items"], &same["left"]), (&json!([]), &json!([])));
     at
 }
@@ -83,7 +83,7 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
     let at = back_up_a_shop(&url);
     let cluster = one_server(&[]);
     let restore =
-        |arguments: &[&str]| cluster.reckon(&[&["restore", "--from", &url], arguments].concat());
+        |arguments: &[&str]| cluster.reckon(&[&["restore", "--backup", &url], arguments].concat());
     let colour = || {
         cluster.kubectl(&[
             "-n",
@@ -155,7 +155,7 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
     for (flags, input, remains) in [("", "n\n", true), ("--yes", "", false)] {
         let said = on_terminal(
             &cluster,
-            &format!("restore --from {url} -n shop {flags}"),
+            &format!("restore --backup {url} -n shop {flags}"),
             input,
         );
         assert!(said.contains("Scanning the backup"), "{said}");
@@ -164,7 +164,7 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
         assert_eq!(!found.is_empty(), remains, "{said}");
     }
 
-    let listed = cluster.reckon_json(&["backup", "list", "--from", &url]);
+    let listed = cluster.reckon_json(&["backup", "list", "--backup", &url]);
     let base = &listed["items"][0]["bases"][0]["revision"];
     assert_eq!(
         (&listed["items"][0]["first"], base),
@@ -178,7 +178,7 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
         let arguments = [
             "recover",
             "--without-nodes",
-            "--from",
+            "--backup",
             &url,
             "--data-dir",
             &directory,
@@ -189,15 +189,15 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
         );
     }
     for command in ["recover --dry-run", "fork --at 900000"] {
-        let said = on_terminal(&cluster, &format!("{command} --from {url}"), "");
+        let said = on_terminal(&cluster, &format!("{command} --backup {url}"), "");
         assert!(said.contains("Scanning the backup"), "{said}");
     }
-    let said = on_terminal(&cluster, &format!("backup verify --from {url}"), "");
+    let said = on_terminal(&cluster, &format!("backup verify --backup {url}"), "");
     assert!(
         said.contains("Scanning the backup") && said.contains("Verified"),
         "{said}"
     );
-    let piped = said_by(&cluster.reckon(&["backup", "verify", "--from", &url]));
+    let piped = said_by(&cluster.reckon(&["backup", "verify", "--backup", &url]));
     assert!(
         piped.contains("Verified") && !piped.contains('\u{1b}'),
         "{piped}"
@@ -256,11 +256,11 @@ fn commands_read_on_into_the_backup_of_an_ancestor() {
             &["created", "blue", "green"][..],
         ),
         (
-            format!("diff cm/settings -n default --from {red}"),
+            format!("diff cm/settings -n default --since {red}"),
             &["colour: red", "colour: green"],
         ),
         (
-            format!("diff cm/settings -n default --from {red} --to {red}"),
+            format!("diff cm/settings -n default --since {red} --until {red}"),
             &["its ancestor"],
         ),
         (

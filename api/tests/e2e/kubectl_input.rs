@@ -110,7 +110,7 @@ fn deep_objects_keep_their_finalizers_and_no_patch_aborts_a_server() {
     let revision = "jsonpath={.metadata.resourceVersion}";
     let revision = cluster.kubectl(&["get", "configmap", "deep", "-o", revision]);
     check(&cluster, "label configmap deep a=b", "", true, "labeled");
-    let diff = said_by(&cluster.reckon(&["diff", "configmap/deep", "--from", &revision]));
+    let diff = said_by(&cluster.reckon(&["diff", "configmap/deep", "--since", &revision]));
     assert!(diff.contains("a: b"), "{diff}");
     let delete = "delete configmap deep --wait=false";
     check(&cluster, delete, "", true, "deleted");

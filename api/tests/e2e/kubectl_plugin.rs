@@ -60,7 +60,7 @@ fn investigates_and_repairs_through_kubectl() {
     for (line, expected) in [
         ("history configmap/paint -n shop -o json".to_owned(), "blue"),
         (
-            format!("-n shop diff configmap/paint --from {red} --to {blue}"),
+            format!("-n shop diff configmap/paint --since {red} --until {blue}"),
             "blue",
         ),
         (
@@ -109,7 +109,7 @@ fn investigates_and_repairs_through_kubectl() {
         ("--as mallory history configmap/paint -n shop", "mallory"),
         ("status --context absent", "absent"),
         (
-            "restore --from file:///backup -n shop",
+            "restore --backup file:///backup -n shop",
             "needs the full program",
         ),
     ] {

@@ -496,7 +496,7 @@ fn edits_restores_and_recoveries_last_until_the_file_changes() {
         "needs the source's CA",
     );
     site.refused("import --data-dir lost --pki missing", "is not empty");
-    stdout(site.run(&format!("recover --from {backup} --at {first} --recovery-key-file lost/pki/recovery.key --data-dir server-1")));
+    stdout(site.run(&format!("recover --backup {backup} --at {first} --recovery-key-file lost/pki/recovery.key --data-dir server-1")));
     server.start_again();
     wait_for_states(&site, 1, [3, 0, 0]);
     assert_eq!([maps(&site), value(&site, "app")], ["app new orphan", "v1"]);

@@ -162,10 +162,10 @@ fn expire(has_earlier_backup: bool) {
         &["verify", "--checkpoint", checkpoint, "--incremental"],
     );
     succeed(&cluster, &["backup", "create", "--to", &url]);
-    succeed(&cluster, &["backup", "verify", "--from", &url]);
+    succeed(&cluster, &["backup", "verify", "--backup", &url]);
     succeed(
         &cluster,
-        &["verify", "--checkpoint", checkpoint, "--from", &url],
+        &["verify", "--checkpoint", checkpoint, "--backup", &url],
     );
 }
 

@@ -211,9 +211,9 @@ fn check_diff(cluster: &Cluster, before: u64, after: u64) {
     let output = cluster.reckon(&[
         "diff",
         "deployment/web",
-        "--from",
+        "--since",
         &before.to_string(),
-        "--to",
+        "--until",
         &after.to_string(),
     ]);
     let text = said_by(&output);

@@ -43,7 +43,7 @@ fn full_bench_recovery_of_a_cluster() {
     let mut command = Command::new(reckon());
     command.args([
         "recover",
-        "--from",
+        "--backup",
         &url,
         "--at",
         &moment.to_string(),

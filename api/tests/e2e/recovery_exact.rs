@@ -72,7 +72,7 @@ fn a_backup_and_a_disk_give_the_cluster_of_the_moment() {
 
     let data_dir = cluster.path("server-1").display().to_string();
     fs::remove_dir_all(&data_dir).unwrap();
-    let recover = format!("recover --from {url} --at {moment} --data-dir {data_dir}");
+    let recover = format!("recover --backup {url} --at {moment} --data-dir {data_dir}");
     let said = said_by(&cluster.reckon(&words(&format!("{recover} --dry-run"))));
     assert!(
         said.contains("\n  secrets/shop/token: bootstrap token\n"),
@@ -97,7 +97,7 @@ fn a_backup_and_a_disk_give_the_cluster_of_the_moment() {
     cluster.kubectl(&words(release));
     cluster.kubectl(&words("delete namespace shop --timeout=60s"));
     cluster.reckon_json(&["backup", "create", "--to", &url]);
-    for line in ["verify", "replay --from 1"] {
+    for line in ["verify", "replay --since 1"] {
         cluster.reckon_json(&words(line));
     }
     cluster.stop();

@@ -71,13 +71,13 @@ fn a_breakpoint_stops_at_the_same_decision_live_and_in_a_backup() {
     cluster.kubectl(&["set", "image", "deployment/web", "web=reckon.test/web:v2"]);
     rolled_out(&cluster);
 
-    let summary = cluster.reckon_json(&["replay", "--from", from]);
+    let summary = cluster.reckon_json(&["replay", "--since", from]);
     assert!(summary["rounds"].as_u64() > Some(5), "{summary}");
     assert_eq!(
         (&summary["equal"], &summary["equalByEvents"]),
         (&summary["rounds"], &Value::from(0))
     );
-    let breakpoint = ["--from", from, "--break-on", "deployment", "web"];
+    let breakpoint = ["--since", from, "--break-on", "deployment", "web"];
     let live = replay(&cluster, &breakpoint);
     for expected in [
         "deployment-controller on apps/deployments/default/web: equal",
@@ -92,7 +92,7 @@ fn a_breakpoint_stops_at_the_same_decision_live_and_in_a_backup() {
         !live.contains("web:v2") && !live.contains('\u{1b}'),
         "{live}"
     );
-    let binds = replay(&cluster, &["--from", "10m", "--controller", "scheduler"]);
+    let binds = replay(&cluster, &["--since", "10m", "--controller", "scheduler"]);
     assert!(
         binds.contains("proposes: Bind to ") && !binds.contains("deployment-controller on"),
         "{binds}"
@@ -197,7 +197,7 @@ async fn a_difference_is_shown_and_fails_the_command_but_another_logic_does_not(
         let mut command = Command::new(reckon());
         command
             .env("TMPDIR", scratch.path())
-            .args(["replay", "--backup", &url, "--to", to]);
+            .args(["replay", "--backup", &url, "--until", to]);
         let output = command.output().unwrap();
         let said = said_by(&output);
         assert!(

@@ -199,13 +199,8 @@ fn the_commands_show_what_is_left_of_a_flooded_resource() {
         &["the versions of configmaps before"],
     );
     let restore = format!("restore -n default --at {created} --dry-run");
-    says(&cluster, &restore, false, &["--exclude configmaps"]);
-    says(
-        &cluster,
-        &format!("{restore} --exclude configmaps"),
-        true,
-        &[],
-    );
+    says(&cluster, &restore, false, &["--keep configmaps"]);
+    says(&cluster, &format!("{restore} --keep configmaps"), true, &[]);
     cluster.stop();
 }
 

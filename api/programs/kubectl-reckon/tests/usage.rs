@@ -39,10 +39,6 @@ fn what_needs_the_full_program_says_so() {
         ("replay --backup file:///b", "replay --backup"),
         ("restore --backup file:///b -n shop", "restore --backup"),
         (
-            "restore --backup file:///b --data-dir d",
-            "restore --backup",
-        ),
-        (
             "verify --checkpoint c --backup file:///b",
             "verify --backup",
         ),

@@ -62,10 +62,10 @@ def main():
             expected = json.loads((old / "expected.json").read_text())
             key = old / "pki/secrets.key"
             with_key = ["--secrets-key-file", key] if key.exists() else []
-            run(reckon, "recover", "--without-nodes", "--from", f"file://{old}/backup", "--data-dir", new / "server-1", *with_key)
+            run(reckon, "recover", "--without-nodes", "--backup", f"file://{old}/backup", "--data-dir", new / "server-1", *with_key)
             if (old / "pki/recovery.key").exists():
                 recovered = pathlib.Path(scratch, "recovered")
-                run(reckon, "recover", "--from", f"file://{old}/backup", "--recovery-key-file", old / "pki/recovery.key", "--data-dir", recovered / "server-1")
+                run(reckon, "recover", "--backup", f"file://{old}/backup", "--recovery-key-file", old / "pki/recovery.key", "--data-dir", recovered / "server-1")
                 with cluster(reckon, recovered, "--servers", "1") as env:
                     compare(reckon, env, expected)
             with cluster(reckon, old) as env:

@@ -81,7 +81,7 @@ fn made_by_hand(cluster: &Cluster, last: u64) {
         second["files"].as_u64() > Some(0) && second["bytes"].as_u64() < first["bytes"].as_u64(),
         "only what is new: {first} then {second}"
     );
-    let verified = cluster.reckon_json(&["backup", "verify", "--from", url]);
+    let verified = cluster.reckon_json(&["backup", "verify", "--backup", url]);
     assert_eq!(
         (&verified["last"], &verified["digest"]),
         (&second["revision"], &second["digest"])
@@ -128,9 +128,9 @@ fn an_archive_in_s3_follows_and_outlives_the_leader() {
     let status = cluster.wait_until_level();
     let last = status["members"][0]["revision"].as_u64().unwrap();
     archived(&cluster, last);
-    let verified = cluster.reckon_json(&["backup", "verify", "--from", url]);
+    let verified = cluster.reckon_json(&["backup", "verify", "--backup", url]);
     assert!(verified["last"].as_u64() >= Some(last), "{verified}");
-    let listed = said_by(&cluster.reckon(&["backup", "list", "--from", url]));
+    let listed = said_by(&cluster.reckon(&["backup", "list", "--backup", url]));
     assert!(listed.contains("CLUSTER"), "{listed}");
     made_by_hand(&cluster, last);
 
@@ -162,7 +162,7 @@ fn an_archive_in_s3_follows_and_outlives_the_leader() {
     let output = cluster.reckon(&[
         "recover",
         "--without-nodes",
-        "--from",
+        "--backup",
         url,
         "--data-dir",
         &directory,
@@ -212,7 +212,7 @@ fn a_store_without_conditional_writes_takes_backups() {
 #[test]
 fn without_credentials_it_says_what_to_set() {
     let output = Command::new(reckon())
-        .args(["backup", "list", "--from", "s3://backups/reckon"])
+        .args(["backup", "list", "--backup", "s3://backups/reckon"])
         .env_clear()
         .env(
             "AWS_METADATA_ENDPOINT",

@@ -56,7 +56,7 @@ fn full_disks_take_five_times_their_size_and_the_archive_keeps_the_past() {
     small.reckon("verify");
     let [red, green] = colours;
     assert_eq!(apis[0].get(&format!("/at/{red}{MAPS}/early")).code, 410);
-    let line = format!("diff cm/early --from {red} --to {green} --backup {url}");
+    let line = format!("diff cm/early --since {red} --until {green} --backup {url}");
     let diff = small.cluster.reckon(&Vec::from_iter(line.split(' ')));
     let said = crate::harness::cluster::said_by(&diff);
     assert!(

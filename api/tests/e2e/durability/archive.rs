@@ -75,10 +75,10 @@ fn a_moment_before_the_damage_is_recovered_with_the_revocations_after_it() {
     back_up("late");
     damage(&lab, early, false);
 
-    lab.sh("cp -r archive repaired; reckon backup create --to file://$PWD/repaired; reckon backup verify --from file://$PWD/repaired --live --max-age 1h");
+    lab.sh("cp -r archive repaired; reckon backup create --to file://$PWD/repaired; reckon backup verify --backup file://$PWD/repaired --live --max-age 1h");
     lab.write(1, "unsaved", 1);
     lab.refused(
-        "sleep 2; reckon backup verify --from file://$PWD/repaired --live --max-age 1s",
+        "sleep 2; reckon backup verify --backup file://$PWD/repaired --live --max-age 1s",
         "it is stale",
     );
 
@@ -97,7 +97,7 @@ fn a_moment_before_the_damage_is_recovered_with_the_revocations_after_it() {
         "must be logged in",
     );
     lab.refused(
-        "reckon backup verify --from file://$PWD/repaired --live",
+        "reckon backup verify --backup file://$PWD/repaired --live",
         "has no backup of cluster",
     );
 }
@@ -150,7 +150,7 @@ fn full_a_directory_on_each_servers_own_disk_is_not_recoverable() {
         });
     }
     lab.refused(
-        "sleep 2; reckon backup verify --from file://$PWD/s1/archive --live --max-age 1s",
+        "sleep 2; reckon backup verify --backup file://$PWD/s1/archive --live --max-age 1s",
         "it is stale",
     );
 }

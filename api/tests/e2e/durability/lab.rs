@@ -116,7 +116,7 @@ impl Lab {
         );
         let variables = "HOME=$PWD KUBECONFIG=$PWD/kubeconfig URL=file://$PWD/archive";
         format!(
-            "set -e; cd {}; export PATH={own}:{tools}:$PATH {variables}\n{}\nBACKUP=\"--from $URL --recovery-key-file recovery.key\"\n{line}",
+            "set -e; cd {}; export PATH={own}:{tools}:$PATH {variables}\n{}\nBACKUP=\"--backup $URL --recovery-key-file recovery.key\"\n{line}",
             root.display(),
             self.prelude
         )

@@ -79,7 +79,7 @@ fn full_backups_shreds_and_expiry_keep_up_with_steady_writes_to_a_slow_store() {
         });
         lab.sh("reckon backup create --to $URL --new-base; sleep 2");
         lab.proved(1);
-        lab.sh("reckon backup expire --from $URL --retention 1s");
+        lab.sh("reckon backup expire --backup $URL --retention 1s");
         assert!(!bucket.names("events").contains(&first_events));
         lab.proved(1);
     });
@@ -99,7 +99,7 @@ fn a_locked_bucket_needs_no_right_to_delete() {
         "needs a checksum",
     );
     lab.refused(
-        "unset AWS_ALLOW_HTTP; reckon backup list --from $URL",
+        "unset AWS_ALLOW_HTTP; reckon backup list --backup $URL",
         "set AWS_ALLOW_HTTP=true",
     );
     lab.sh(LEAK);
@@ -144,7 +144,9 @@ fn archive_expire_and_recover(lab: Lab) {
     lab.sh("reckon shred secret/leaked; reckon backup create --to $URL --new-base; sleep 2");
     lab.write(1, "app", 20);
     lab.proved(1);
-    lab.sh("reckon backup expire --from $URL --retention 1s; reckon backup verify $BACKUP --live");
+    lab.sh(
+        "reckon backup expire --backup $URL --retention 1s; reckon backup verify $BACKUP --live",
+    );
     lab.recover("");
     assert_eq!(lab.count(1, "app"), 20);
     lab.proved(1);

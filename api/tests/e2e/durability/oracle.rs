@@ -336,7 +336,7 @@ fn full_every_acknowledged_write_is_in_the_past_and_in_each_recovery() {
     oracle.under_load(&[
         Run("reckon retention set --all 1200revisions"),
         Crash(&[2]),
-        Run("reckon backup expire --from $URL --retention 1s"),
+        Run("reckon backup expire --backup $URL --retention 1s"),
         Crash(&[1, 2, 3]),
     ]);
     oracle.check();

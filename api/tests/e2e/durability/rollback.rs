@@ -102,11 +102,11 @@ fn full_an_agent_and_the_archive_warn_of_the_only_servers_rollback() {
     }
     lab.proved(1);
     lab.refused("reckon recover $BACKUP --dry-run", "choose a branch");
-    lab.says("reckon backup list --from $URL", "#branch=1");
-    lab.says("reckon recover --from $URL#branch=main --recovery-key-file recovery.key --dry-run | grep configmaps", " 40");
-    lab.sh("reckon backup verify --from $URL#branch=1 --recovery-key-file recovery.key --live");
+    lab.says("reckon backup list --backup $URL", "#branch=1");
+    lab.says("reckon recover --backup $URL#branch=main --recovery-key-file recovery.key --dry-run | grep configmaps", " 40");
+    lab.sh("reckon backup verify --backup $URL#branch=1 --recovery-key-file recovery.key --live");
     lab.refused(
-        "reckon backup verify --from $URL#branch=main --live",
+        "reckon backup verify --backup $URL#branch=main --live",
         "another history",
     );
     lab.kill(1);

@@ -236,7 +236,7 @@ fn a_restored_or_recovered_directory_starts_with_the_usual_command() {
     second.stop(Signal::SIGKILL);
 
     stdout(site.run(&format!(
-        "recover --without-nodes --from {backup} --data-dir restored"
+        "recover --without-nodes --backup {backup} --data-dir restored"
     )));
     fs::create_dir(site.path("restored/pki")).unwrap();
     for file in ["pki/ca.crt", "pki/ca.key"] {

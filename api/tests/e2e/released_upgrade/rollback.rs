@@ -95,7 +95,7 @@ fn upgrade_and_roll_back(release: Release) {
     is_undone();
     assert_eq!(container_of(&cluster, "upgraded"), started_by_new_agent);
     cluster.eventually(&["delete", "pod", "upgraded", "--ignore-not-found"]);
-    for line in ["verify", &format!("backup verify --from {archive}")] {
+    for line in ["verify", &format!("backup verify --backup {archive}")] {
         super::command(&cluster, &released, line);
     }
 

@@ -25,8 +25,7 @@ for scope in '' --dry-run --selector=a; do
     exits 1 'an object .* with -n, or .* with -A' as_admin reckon restore --at "$moment" ${scope:+"$scope"}
 done
 exits 1 'an object .* with -n, or .* with -A' reckon restore --at "$moment"
-exits 1 "reckon restore --backup.*reckon recover --backup file://$work/backup" reckon restore --backup "file://$work/backup" --data-dir new
-[ ! -e new ] || wrong "a restore has created a cluster"
+exits 1 "reckon restore --backup.*reckon recover --backup file://$work/backup" reckon restore --backup "file://$work/backup"
 succeeds bystander as_admin kubectl get configmap bystander
 
 # Each stated scope works.

@@ -9,7 +9,7 @@ reckon history -n $ns configmap/$1 -o json
 reckon export -n $ns
 reckon why -n $ns configmap/$1 --revision $3 -o json
 reckon blame -n $ns configmap/$1 --at $3
-reckon diff -n $ns --from $2 --to $3
+reckon diff -n $ns --since $2 --until $3
 kubectl get --raw /at/$3$maps/$1
 kubectl get --raw $maps?resourceVersion=$3&resourceVersionMatch=Exact
 kubectl get --raw $maps?resourceVersion=$2&watch=1&timeoutSeconds=1

@@ -21,11 +21,11 @@ read -ra printed < <(sed -n '$s/^To undo this: //p' <<<"$SAID"); must "${printed
 must helm -n "$NS" uninstall app; undo --release app -n "$NS"; want uninstall "$CODE $(state)" "0 $new"
 deploy c; must k patch cm settings -p '{"data":{"version":"d"}}'
 undo --release app -n "$NS"; want conflict "$CODE $(grep -c 'not back: data.version' <<<"$SAID") $(state)" '1 1 3 deployed d+x c only-c'
-undo --release app -n "$NS" --skip-conflicts; want skipped "$CODE $(state)" '0 2 deployed d+x b only-b'
+undo --release app -n "$NS" --conflicts keep; want skipped "$CODE $(state)" '0 2 deployed d+x b only-b'
 
 moment; as_ann=(--as "ann-$NS" --as-group system:masters)
 must k "${as_ann[@]}" delete cm/settings secret/only-b
-undo --user "ann-$NS" --since "$AT" --exclude secrets; want user "$CODE $(there cm/settings) $(there secret/only-b)" '0 there gone'
+undo --user "ann-$NS" --since "$AT" --keep secrets; want user "$CODE $(there cm/settings) $(there secret/only-b)" '0 there gone'
 restore cm,secrets -n "$NS" -l app.kubernetes.io/managed-by=Helm --at "$AT"
 want restored "$CODE $(there secret/only-b) $(sed -n 3p <<<"$SAID")" "0 there It discards later changes by ann-$NS (1 object)."
 verdict

@@ -66,7 +66,7 @@ fn full_certificates_are_signed_renewed_replaced_and_revoked() {
     first.stop(Signal::SIGTERM);
     second.stop(Signal::SIGTERM);
     stdout(site.run(&format!(
-        "recover --without-nodes --from {backup} --at {before} --data-dir restored"
+        "recover --without-nodes --backup {backup} --at {before} --data-dir restored"
     )));
     restored_without_a_key(&site);
 }

@@ -77,7 +77,10 @@ fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
         reckon(&cluster, &format!("backup create --to {url}")),
         "Backed up",
     );
-    succeeds(reckon(&cluster, &format!("backup verify --from {url}")), "");
+    succeeds(
+        reckon(&cluster, &format!("backup verify --backup {url}")),
+        "",
+    );
     restore_into_the_running_cluster(&cluster, &url);
     let fork = Fork::start(&cluster, &[]);
     let forked = fork.kubectl(&["get", "secret/login", "-o=jsonpath={.data.value}"]);
@@ -248,7 +251,7 @@ fn shred(cluster: &Cluster, first: &str, url: &str) {
         reckon(cluster, &format!("restore secret/login --at {first}")),
         "this version was shredded",
     );
-    let from_backup = format!("restore secret/login --at {first} --from {url}");
+    let from_backup = format!("restore secret/login --at {first} --backup {url}");
     fails(reckon(cluster, &from_backup), "this version was shredded");
     succeeds(reckon(cluster, "verify"), "");
 }
@@ -279,7 +282,7 @@ fn restore_into_the_running_cluster(cluster: &Cluster, url: &str) {
         cluster,
         "get secret/created -o=jsonpath={.metadata.resourceVersion}",
     );
-    for source in [format!("--at {before}"), format!("--from {url}")] {
+    for source in [format!("--at {before}"), format!("--backup {url}")] {
         kubectl(cluster, "delete secret created");
         succeeds(
             reckon(cluster, &format!("restore secret/created {source}")),

@@ -231,7 +231,7 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     command.args([
         "recover",
         "--without-nodes",
-        "--from",
+        "--backup",
         &url,
         "--at",
         &moment,

@@ -58,7 +58,7 @@ impl Run {
     pub fn new(reader: Reader, view: &View, request: RestoreRequest, mut goal: Goal) -> Read<Self> {
         let sets_stamps = view.level >= VERSION_FACTS && !goal.is_mirror;
         if !sets_stamps && !request.replace_claims.is_empty() {
-            let why = format!("--replace-claim {}", render::NEEDS_LEVEL);
+            let why = format!("replaceClaims {}", render::NEEDS_LEVEL);
             return Err(StatusError::bad_request(why));
         }
 
@@ -324,7 +324,12 @@ impl Run {
         }
         self.verdicts.take_in(&notes);
 
-        let commands = Commands::new(&self.request, goal.at, goal.source.as_ref());
+        let commands = Commands::new(
+            &self.request,
+            &goal.selector.scope,
+            goal.at,
+            goal.source.as_ref(),
+        );
         let mut result = render::result(&self.verdicts, &notes, &commands, caller);
         result.at = goal.at;
         result.dry_run = self.request.dry_run;

@@ -36,9 +36,28 @@ pub struct Scope {
     pub keys: BTreeSet<Key>,
     selector: Option<LabelSelector>,
     exclude: Vec<RestoreTarget>,
+    /// The values of `--keep` that keep at least all of `exclude`.
+    pub(crate) exclusion_words: Vec<String>,
     kept: BTreeSet<Key>,
     /// The deleted objects whose dependents have been added.
     expanded: BTreeSet<Key>,
+}
+
+/// As kubectl takes it: `deployments.apps`.
+fn kind_word(resource: &str) -> String {
+    match resource.split_once('/') {
+        Some((group, plural)) => format!("{plural}.{group}"),
+        None => resource.to_owned(),
+    }
+}
+
+/// As kubectl takes it: `deployments.apps/web`.
+pub(crate) fn word(target: &RestoreTarget) -> String {
+    let kind = kind_word(&target.resource);
+    match &target.name {
+        Some(name) => format!("{kind}/{name}"),
+        None => kind,
+    }
 }
 
 impl Scope {
@@ -79,10 +98,18 @@ impl Scope {
             catalog.by_resource(resource).ok_or_else(unknown)
         };
         for RestoreTarget { resource, name } in &request.exclude {
+            let kind = kind_of(resource)?;
             scope.exclude.push(RestoreTarget {
-                resource: kind_of(resource)?.resource(),
+                resource: kind.resource(),
                 name: name.clone(),
             });
+
+            // `--keep KIND/NAME` means the object of one namespace.
+            let is_one_object = !kind.namespaced || request.namespace.is_some();
+            scope.exclusion_words.push(word(&RestoreTarget {
+                resource: kind.resource(),
+                name: name.clone().filter(|_| is_one_object),
+            }));
         }
         for RestoreTarget { resource, name } in &request.include {
             let kind = kind_of(resource)?;
@@ -268,9 +295,10 @@ impl Scope {
             return Ok(());
         }
         Err(StatusError::expired(format!(
-            "the versions of {resource} before revision {} have been pruned; restore a later moment, leave them out with --exclude {resource}, \
+            "the versions of {resource} before revision {} have been pruned; restore a later moment, leave them out with --keep {}, \
              or restore from a backup",
-            view.retention.horizon_of(&resource)
+            view.retention.horizon_of(&resource),
+            kind_word(&resource)
         )))
     }
 

@@ -311,6 +311,29 @@ mod tests {
     }
 
     #[test]
+    fn backup_create_alone_takes_to_in_place_of_its_flag() {
+        let error = |line: &str| {
+            let words = ["reckon"].into_iter().chain(line.split(' '));
+            let parsed = Cli::command().try_get_matches_from(words);
+            parsed.err().map(|error| error.kind())
+        };
+        assert_eq!(error("backup create --to file:///b"), None);
+
+        for line in [
+            "backup list --from file:///b",
+            "recover --from file:///b",
+            "restore -n shop --from file:///b",
+            "diff --since 1 --to 2",
+            "replay --from 1",
+            "undo 7 --skip-conflicts",
+            "undo 7 --exclude secrets",
+        ] {
+            let unknown = clap::error::ErrorKind::UnknownArgument;
+            assert_eq!(error(line), Some(unknown), "{line}");
+        }
+    }
+
+    #[test]
     fn global_flags_go_before_or_after_the_command() {
         let program = Cli::command();
         for (given, expected) in [

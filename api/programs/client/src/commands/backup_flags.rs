@@ -48,13 +48,11 @@ pub struct SourceArgs {
 #[group(skip)]
 pub struct RestoreFlags {
     /// Restore a namespace or objects from the backup at this URL
-    #[arg(long = "backup", alias = "from", value_name = "URL")]
+    #[arg(long = "backup", value_name = "URL")]
     pub from: Option<String>,
     /// With --backup: the id of the cluster to restore, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]
     pub cluster: Option<Uuid>,
-    #[command(flatten)]
-    pub(super) recovery: RecoveryFlags,
     /// The recovery key, which unlocks the CA, the Secrets and the servers' settings in the backup
     #[arg(long, value_name = "FILE", requires = "from")]
     pub recovery_key_file: Option<PathBuf>,
@@ -67,31 +65,4 @@ pub struct RestoreFlags {
     /// With --backup: if the key of the backup's Secrets is lost, restore everything else
     #[arg(long, requires = "from")]
     pub without_secrets: bool,
-}
-
-// `restore` parses these flags of `recover` only to refuse them with the name of that command.
-#[derive(clap::Args, Default, PartialEq)]
-#[group(skip)]
-pub(super) struct RecoveryFlags {
-    /// See 'reckon recover'
-    #[arg(long, requires = "from", hide = true)]
-    data_dir: Option<PathBuf>,
-    /// See 'reckon recover'
-    #[arg(long, requires = "from", hide = true)]
-    revision_gap: Option<u64>,
-    /// See 'reckon recover'
-    #[arg(long, requires = "from", hide = true)]
-    keep_workloads: bool,
-    /// See 'reckon recover'
-    #[arg(long, requires = "from", hide = true)]
-    full_history: bool,
-    /// See 'reckon recover'
-    #[arg(long, requires = "from", hide = true)]
-    passphrase_file: Option<PathBuf>,
-}
-
-impl RecoveryFlags {
-    pub(super) fn is_given(&self) -> bool {
-        *self != Self::default()
-    }
 }

@@ -40,7 +40,6 @@ pub struct Args {
     /// The revision or time (10m, yesterday, 2026-11-21T08:00:00Z) to compare from
     #[arg(
         long = "since",
-        alias = "from",
         value_name = "REVISION|TIME",
         allow_hyphen_values = true
     )]
@@ -48,7 +47,6 @@ pub struct Args {
     /// The revision or time to compare to [default: now]
     #[arg(
         long = "until",
-        alias = "to",
         value_name = "REVISION|TIME",
         allow_hyphen_values = true
     )]

@@ -33,20 +33,10 @@ last is the summary.
 {URLS}"))]
 pub struct Args {
     /// Start at this revision or time, such as 1200, 10m or yesterday [default: the start of the history]
-    #[arg(
-        long = "since",
-        alias = "from",
-        value_name = "MOMENT",
-        allow_hyphen_values = true
-    )]
+    #[arg(long = "since", value_name = "MOMENT", allow_hyphen_values = true)]
     from: Option<String>,
     /// End at this revision or time [default: the end of the history]
-    #[arg(
-        long = "until",
-        alias = "to",
-        value_name = "MOMENT",
-        allow_hyphen_values = true
-    )]
+    #[arg(long = "until", value_name = "MOMENT", allow_hyphen_values = true)]
     to: Option<String>,
     /// Show the decisions that concern this object, and stop after the first round in which one writes or waits
     #[arg(long, value_name = "KIND/NAME", num_args = 1..=2, action = clap::ArgAction::Set)]

@@ -88,7 +88,7 @@ impl Args {
         let is_named = !self.object.is_empty() || self.namespace.is_some();
         if let Some(url) = &self.backup.from {
             ensure!(
-                is_named && !self.all_namespaces && !self.backup.recovery.is_given(),
+                is_named && !self.all_namespaces,
                 "'reckon restore --backup' writes objects, or a namespace with -n, into a running cluster. To create a new cluster from \
                  the backup, use 'reckon recover --backup {}'",
                 shell_quote(url)
@@ -177,14 +177,13 @@ mod tests {
             ("--at 1 -A cm/a b", Some("mixes two forms")),
             ("--at 1 -A -n shop", Some("cannot be used with")),
             ("--at 1 -A cm/a", Some("cannot be used with the object")),
-            ("--at 1 -A --keep-workloads", Some("--backup")),
             ("--backup file:///b", RECOVER),
             ("--backup file:///b --at 1 --dry-run", RECOVER),
             ("--backup file:///b -A", RECOVER),
-            ("--from file:///b --data-dir d", RECOVER),
-            ("--backup file:///b -n shop --data-dir d", RECOVER),
-            ("--backup file:///b cm/a --keep-workloads", RECOVER),
-            ("--backup file:///b cm/a --revision-gap 5", RECOVER),
+            (
+                "--backup file:///b -n shop --data-dir d",
+                Some("unexpected argument"),
+            ),
         ] {
             let words = ["restore"].into_iter().chain(arguments.split(' '));
             let error = match <Restore as clap::Parser>::try_parse_from(words) {

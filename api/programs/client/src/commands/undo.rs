@@ -69,9 +69,6 @@ pub struct Args {
     /// The answer to all conflicts: keep the later changes, or revert them too
     #[arg(long, value_name = "ANSWER")]
     conflicts: Option<Answer>,
-    /// The same as --conflicts keep
-    #[arg(long, hide = true, conflicts_with = "conflicts")]
-    skip_conflicts: bool,
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -141,7 +138,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             user: args.user,
             since,
             release: args.release,
-            skip_conflicts: args.skip_conflicts || args.conflicts == Some(Answer::Keep),
+            skip_conflicts: args.conflicts == Some(Answer::Keep),
             revert_conflicts: args.conflicts == Some(Answer::Revert),
         }),
         dry_run: args.dry_run,

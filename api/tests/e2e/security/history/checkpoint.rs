@@ -26,7 +26,7 @@ pub fn check(teams: &Teams) {
     let url = format!("file://{}", teams.path("backup").display());
     teams.reckon("admin", &format!("backup create --to {url}"));
     let ca = teams.cluster.path("pki/ca.crt");
-    let of_backup = format!("{verify} --from {url} --ca {}", ca.display());
+    let of_backup = format!("{verify} --backup {url} --ca {}", ca.display());
     let backup = teams.reckon("admin", &of_backup);
     assert!(backup.contains(&proven), "{backup}");
 

@@ -238,15 +238,15 @@ fn check_commands(teams: &Teams) {
         ),
         ("blame configmap/prices -n shop".to_owned(), "data.tea: 2"),
         (
-            format!("diff configmap/prices -n shop --from {past}"),
+            format!("diff configmap/prices -n shop --since {past}"),
             "+  tea: ",
         ),
         (
-            format!("diff secret/db -n shop --from {past} -o json"),
+            format!("diff secret/db -n shop --since {past} -o json"),
             "***",
         ),
         (
-            format!("diff -n shop --from {start} --summary"),
+            format!("diff -n shop --since {start} --summary"),
             "deployments/shop/web",
         ),
         (
@@ -254,7 +254,7 @@ fn check_commands(teams: &Teams) {
             "serviceaccounts/shop/default",
         ),
         (
-            format!("replay -n shop --from {start} --verbose"),
+            format!("replay -n shop --since {start} --verbose"),
             "deployments/shop/web",
         ),
         (
@@ -296,10 +296,10 @@ fn check_auditor(teams: &Teams) {
         ("export".to_owned(), "preempted by pod rival/zebra"),
         ("history secret/db -n shop -o json".to_owned(), "***"),
         (
-            format!("diff deployment/zebra -n rival --from {past}"),
+            format!("diff deployment/zebra -n rival --since {past}"),
             "image: zebra",
         ),
-        (format!("diff -A --from {past} -o json"), "secrets"),
+        (format!("diff -A --since {past} -o json"), "secrets"),
         ("why pod/zebra -n rival".to_owned(), "TOTAL"),
     ] {
         let output = teams.reckon("auditor", &command);

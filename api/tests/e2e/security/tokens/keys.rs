@@ -98,7 +98,7 @@ pub fn cut_off_and_restore(cluster: &mut Cluster) {
     cluster.reckon_json(&[
         "recover",
         "--without-nodes",
-        "--from",
+        "--backup",
         &url,
         "--data-dir",
         root.to_str().unwrap(),

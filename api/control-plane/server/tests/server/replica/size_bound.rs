@@ -154,7 +154,7 @@ async fn a_restore_does_not_pass_over_a_kind_that_the_bound_has_pruned() {
             && answer["message"]
                 .as_str()
                 .unwrap()
-                .contains("--exclude configmaps"),
+                .contains("--keep configmaps"),
         "{answer}"
     );
 

@@ -1,11 +1,15 @@
 //! The commands that a result offers, each as a request and as the text for a shell.
+//!
+//! Where no flag says the same as a field of the request, the text changes less: it leaves out `includeLiveState` and `replaceClaims`,
+//! and keeps the whole kind of a name that is excluded in every namespace.
 
 use std::collections::BTreeSet;
 
 use eventstore::{BackupSource, Key};
-use protocol::{RestoreCommand, RestoreRequest, RestoreTarget, shell_quote};
+use protocol::{RestoreCommand, RestoreRequest, shell_quote};
 
 use crate::notes::Cure;
+use crate::scope::{Scope, word};
 
 /// The objects that one cure names. A repeated run offers the next ones.
 const MAX_CURES: usize = 100;
@@ -14,10 +18,17 @@ pub struct Commands<'a> {
     /// It selects the same when it is repeated, and has no flag that destroys data.
     pub request: RestoreRequest,
     source: Option<&'a BackupSource>,
+    /// The request's exclusions, as values of `--keep`.
+    exclusions: Vec<String>,
 }
 
 impl<'a> Commands<'a> {
-    pub fn new(request: &RestoreRequest, at: u64, source: Option<&'a BackupSource>) -> Self {
+    pub fn new(
+        request: &RestoreRequest,
+        scope: &Scope,
+        at: u64,
+        source: Option<&'a BackupSource>,
+    ) -> Self {
         let mut request = RestoreRequest {
             at: String::new(),
             before: None,
@@ -35,13 +46,17 @@ impl<'a> Commands<'a> {
             Some(_) => {}
             None => request.at = at.to_string(),
         }
-        Self { request, source }
+        Self {
+            request,
+            source,
+            exclusions: scope.exclusion_words.clone(),
+        }
     }
 
     pub fn again(&self, change: impl FnOnce(&mut RestoreRequest)) -> RestoreCommand {
         let mut request = self.request.clone();
         change(&mut request);
-        render(&request, self.source)
+        render(&request, &self.exclusions, self.source)
     }
 
     /// None if nothing is known to help.
@@ -77,20 +92,6 @@ impl<'a> Commands<'a> {
     }
 }
 
-/// As kubectl takes it: `deployments.apps/web`.
-fn word(target: &RestoreTarget) -> String {
-    let kind = target
-        .resource
-        .split_once('/')
-        .map_or(target.resource.clone(), |(group, plural)| {
-            format!("{plural}.{group}")
-        });
-    target
-        .name
-        .as_ref()
-        .map_or(kind.clone(), |name| format!("{kind}/{name}"))
-}
-
 fn answers(objects: &[protocol::Key], users: &[String]) -> Vec<String> {
     let objects = objects.iter().map(|key| Key::from(key).to_string());
     objects
@@ -98,7 +99,11 @@ fn answers(objects: &[protocol::Key], users: &[String]) -> Vec<String> {
         .collect()
 }
 
-fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCommand {
+fn render(
+    request: &RestoreRequest,
+    exclusions: &[String],
+    source: Option<&BackupSource>,
+) -> RestoreCommand {
     let undo = request.undo.clone().unwrap_or_default();
     let mut words = vec![
         "reckon".to_owned(),
@@ -147,10 +152,9 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
     let repeated = [
         ("--verb", undo.verbs),
         ("--field", undo.only_fields),
-        ("--exclude", request.exclude.iter().map(word).collect()),
+        ("--keep", exclusions.to_vec()),
         ("--keep", answers(&request.keep, &request.keep_users)),
         ("--revert", answers(&request.revert, &request.revert_users)),
-        ("--replace-claim", request.replace_claims.clone()),
     ];
     for (flag, values) in single
         .map(|(flag, value)| (flag, Vec::from_iter(value)))
@@ -171,7 +175,6 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
                 && (undo.target.is_some() || request.undo.is_none() && objects.is_empty()),
         ),
         ("--restart", request.restart),
-        ("--include-live-state", request.include_live_state),
         ("--without-status", request.without_status),
         ("--from-snapshots", request.from_snapshots),
     ];

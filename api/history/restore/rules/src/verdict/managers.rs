@@ -13,6 +13,7 @@ use super::Commands;
 use crate::caller::Caller;
 use crate::notes::{Note, Notes};
 use crate::reason::Reason;
+use crate::scope::Scope;
 use crate::take_back::{BEYOND_GIT, ManagerName, Remedy, TakeBack};
 
 /// Of one result.
@@ -180,7 +181,7 @@ fn undo_command(revision: u64) -> RestoreCommand {
         }),
         ..RestoreRequest::default()
     };
-    Commands::new(&request, revision, None).again(|_| {})
+    Commands::new(&request, &Scope::default(), revision, None).again(|_| {})
 }
 
 fn name(manager: &ManagerName) -> String {

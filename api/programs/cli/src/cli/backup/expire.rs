@@ -27,7 +27,7 @@ URL, stay. If the command is interrupted, run it again.
 {URLS}"))]
 pub struct Args {
     /// The URL of the backup
-    #[arg(long = "backup", alias = "from", value_name = "URL")]
+    #[arg(long = "backup", value_name = "URL")]
     from: String,
     /// Keep at least this much history, such as 90d; 0s keeps the newest base and what follows it
     #[arg(long, value_name = "DURATION", value_parser = encoding::duration::retention_s)]

@@ -24,7 +24,7 @@ listed below the table.
 {URLS}"))]
 pub struct Args {
     /// The URL of the backups [default: the cluster's archive]
-    #[arg(long = "backup", alias = "from", value_name = "URL")]
+    #[arg(long = "backup", value_name = "URL")]
     from: Option<String>,
     #[command(flatten)]
     connection: Connection,

@@ -35,7 +35,7 @@ Secrets. It only warns if no server was given the CA's key. Given a key, it trie
 {URLS}"))]
 pub struct Args {
     /// The URL of the backup [default: the cluster's archive]
-    #[arg(long = "backup", alias = "from", value_name = "URL")]
+    #[arg(long = "backup", value_name = "URL")]
     from: Option<String>,
     /// The id of the cluster to verify, if the URL has backups of several [default: the running cluster, or with --backup the newest descendant]
     #[arg(long, value_name = "ID")]

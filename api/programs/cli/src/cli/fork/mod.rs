@@ -55,7 +55,7 @@ pub struct Args {
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
     at: Option<String>,
     /// Fork the backup at this URL instead of the kubeconfig's cluster
-    #[arg(long = "backup", alias = "from", value_name = "URL")]
+    #[arg(long = "backup", value_name = "URL")]
     from: Option<String>,
     /// With --backup: the id of the cluster to fork, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]

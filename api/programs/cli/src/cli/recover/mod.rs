@@ -32,7 +32,7 @@ Stop all old servers first, and leave the agents running: they rejoin and keep t
 it prints, or, on one machine, run 'reckon up --data-dir DIR'.")]
 pub struct Args {
     /// The URL of the backup
-    #[arg(long = "backup", alias = "from", value_name = "URL")]
+    #[arg(long = "backup", value_name = "URL")]
     from: String,
     /// The revision or time to recover to, such as 1042, 10m or 2026-11-21T08:00+01:00 [default: the end of the backup]
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]

@@ -1,4 +1,4 @@
-//! The flags that answer a restore's questions: `--keep`, `--revert`, and the hidden ones of 0.4.
+//! The flags that answer a restore's questions: `--keep` and `--revert`.
 
 use anyhow::{Result, bail};
 use protocol::{Key, RestoreRequest};
@@ -19,41 +19,11 @@ pub struct Flags {
     /// despite harm, live state, a newer volume or a finalizer; may be repeated
     #[arg(long, value_name = "KIND/NAME|user=NAME")]
     revert: Vec<String>,
-    /// The same as --keep, for an object in any namespace
-    #[arg(long, hide = true, value_name = "KIND[/NAME]", value_delimiter = ',')]
-    exclude: Vec<String>,
-    /// Revert all live state, and all that programs changed
-    #[arg(long, hide = true)]
-    include_live_state: bool,
-    /// The same as --keep user=NAME
-    #[arg(long, hide = true, value_name = "NAME")]
-    keep_user: Vec<String>,
-    /// The same as --revert user=NAME
-    #[arg(long, hide = true, value_name = "NAME")]
-    revert_user: Vec<String>,
-    /// Give this claim, which was made again, its earlier volume
-    #[arg(long, hide = true, value_name = "[NAMESPACE/]NAME")]
-    replace_claim: Vec<String>,
-    /// Also delete newer objects whose deletion runs another program's finalizer
-    #[arg(long, hide = true)]
-    run_finalizers: bool,
 }
 
 impl Flags {
     pub async fn add_to(&self, client: &Client, request: &mut RestoreRequest) -> Result<()> {
-        request.include_live_state = self.include_live_state;
-        request.run_finalizers = self.run_finalizers;
-        request.keep_users.clone_from(&self.keep_user);
-        request.revert_users.clone_from(&self.revert_user);
-        request.replace_claims.clone_from(&self.replace_claim);
         let namespace = request.namespace.clone();
-        for word in &self.exclude {
-            request.exclude.push(
-                targets::resolve(client, word, namespace.as_deref())
-                    .await?
-                    .0,
-            );
-        }
         for word in &self.keep {
             match Subject::of(client, word, namespace.as_deref()).await? {
                 Subject::User(user) => request.keep_users.push(user),

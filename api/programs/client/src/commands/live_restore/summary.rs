@@ -94,9 +94,6 @@ pub fn undo_command(request: &RestoreRequest, answer: &RestoreResult) -> String 
     if let Some(namespace) = request.namespace.as_ref().filter(is_inside) {
         command += &format!(" -n {namespace}");
     }
-    if request.include_live_state {
-        command += " --include-live-state";
-    }
     command
 }
 

@@ -18,6 +18,8 @@ struct Parameter(&'static str, &'static str, Passed, &'static str);
 
 enum Passed {
     Flag,
+    /// As this flag, whose name is not the parameter's.
+    OtherFlag(&'static str),
     Argument,
     Input,
 }
@@ -100,8 +102,18 @@ pub const TOOLS: &[Tool] = &[
             KIND_OR_OBJECT,
             NAMESPACE,
             ALL,
-            text("from", "The earlier revision, time or age"),
-            text("to", "The later one. The default is now"),
+            Parameter(
+                "from",
+                "string",
+                Passed::OtherFlag("--since"),
+                "The earlier revision, time or age",
+            ),
+            Parameter(
+                "to",
+                "string",
+                Passed::OtherFlag("--until"),
+                "The later one. The default is now",
+            ),
         ],
         required: &["from"],
     },
@@ -223,6 +235,7 @@ impl Tool {
             };
             match passed {
                 Passed::Flag => arguments.push(format!("{flag}={value}")),
+                Passed::OtherFlag(flag) => arguments.push(format!("{flag}={value}")),
                 Passed::Argument => last.push(value),
                 Passed::Input => {
                     arguments.push("--filename=-".to_owned());
@@ -257,4 +270,35 @@ fn without_policies(manifests: &str) -> Result<String> {
         "admission policies cannot be planned here, because their messages can quote Secrets; use 'reckon plan'"
     );
     Ok(manifests)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Subcommand;
+
+    use super::*;
+
+    #[test]
+    fn every_parameter_is_passed_as_a_flag_that_the_command_has() {
+        let program = crate::program::Command::augment_subcommands(clap::Command::new("reckon"));
+        for tool in TOOLS {
+            let command = program.find_subcommand(tool.command[0]).unwrap();
+            let flags = Vec::from_iter(command.get_arguments().filter_map(clap::Arg::get_long));
+
+            for Parameter(name, kind, ..) in tool.parameters {
+                let value = match (*name, *kind) {
+                    (_, "boolean") => json!(true),
+                    ("manifests", _) => json!("kind: Pod"),
+                    _ => json!("1"),
+                };
+                let given = JsonObject::from_iter([((*name).to_owned(), value)]);
+                let arguments = tool.invocation(&given).unwrap().arguments;
+
+                for argument in arguments.iter().take_while(|it| *it != "--") {
+                    let flag = argument[2..].split('=').next().unwrap();
+                    assert!(flags.contains(&flag), "{}: {argument}", tool.name);
+                }
+            }
+        }
+    }
 }

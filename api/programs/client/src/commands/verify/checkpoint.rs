@@ -28,12 +28,7 @@ pub struct Flags {
     #[arg(long, value_name = "FILE", requires = "checkpoint")]
     ca: Option<PathBuf>,
     /// Verify the checkpoint against the backup at this URL instead of the cluster
-    #[arg(
-        long = "backup",
-        alias = "from",
-        value_name = "URL",
-        requires = "checkpoint"
-    )]
+    #[arg(long = "backup", value_name = "URL", requires = "checkpoint")]
     pub from: Option<String>,
     /// The id of the cluster whose backup is read [default: the checkpoint's]
     #[arg(long, value_name = "ID", requires = "from")]
