@@ -98,9 +98,8 @@ pub struct Rights {
     /// The newest tokens and certificates that the user has issued up to the moment. They outlast the user's own rights.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub issued: Vec<Change>,
-    /// What was searched. Absent before 0.6.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub coverage: Option<Coverage>,
+    /// What was searched.
+    pub coverage: Coverage,
     /// What the answer could not see.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<Unseen>,
@@ -132,9 +131,8 @@ pub struct Holders {
     pub items: Vec<Holding>,
     /// What the answer leaves out.
     pub unseen: Vec<Unseen>,
-    /// What was searched. Absent before 0.6.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub coverage: Option<Coverage>,
+    /// What was searched.
+    pub coverage: Coverage,
     /// For people: the right names a resource or a subresource that is not known.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

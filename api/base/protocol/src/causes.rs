@@ -12,7 +12,7 @@ use std::ops::Not;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Chain {
-    /// Why the controllers do not act on the object, if they have a fault. Absent before 0.4.
+    /// Why the controllers do not act on the object, if they have a fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub controllers: Option<String>,
     /// Each event is followed by its cause.
@@ -55,7 +55,7 @@ pub struct Link {
     /// The changes that admission made to the request's object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mutations: Vec<Mutation>,
-    /// If Argo CD or Flux made the change, or the deletion that led to it. Absent before 0.6.
+    /// If Argo CD or Flux made the change, or the deletion that led to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub managed: Option<Box<crate::ManagedBy>>,
 }
@@ -82,10 +82,10 @@ pub struct ObjectState {
     pub exists: bool,
     /// The causes of its deletion.
     pub deletion: Option<Chain>,
-    /// With `diagnose=true`, if a manager deleted it: the undo that brings it back. Absent before 0.6.
+    /// With `diagnose=true`, if a manager deleted it: the undo that brings it back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<crate::Repair>,
-    /// In the same case: what to do in git. Absent before 0.6.
+    /// In the same case: what to do in git.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<crate::GitRepair>,
     /// What it waits for.
@@ -211,7 +211,7 @@ pub struct Effects {
     pub cut: Option<Cut>,
     /// The last revision that was searched.
     pub searched_to: u64,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
     /// The cluster's revision.

@@ -18,7 +18,7 @@ pub struct DiffPage<T = Difference> {
     /// The `continue` parameter of the next page. Null on the last one.
     #[serde(rename = "continue")]
     pub token: Option<String>,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
 }
@@ -62,7 +62,7 @@ pub struct BlamedEvent {
     /// The event.
     #[serde(flatten)]
     pub event: LogEvent,
-    /// Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
+    /// Present if Argo CD or Flux made the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub managed: Option<crate::ManagedBy>,
 }

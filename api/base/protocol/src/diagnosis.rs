@@ -41,7 +41,7 @@ impl Point {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Diagnosis {
-    /// Absent before 0.5.
+    /// Whether it does what its author asked for.
     pub state: HealthState,
     /// Null if it is healthy.
     pub symptom: Option<String>,
@@ -55,7 +55,7 @@ pub struct Diagnosis {
     pub reason: Option<String>,
     /// The last lines of the container's run.
     pub log: Vec<String>,
-    /// The run that `log` is from. Absent before 0.5.
+    /// The run that `log` is from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run: Option<ContainerRun>,
     /// Why the log could not be read.
@@ -69,19 +69,19 @@ pub struct Diagnosis {
     /// From the object to the dependency that failed first, if that is another.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub path: Vec<PathStep>,
-    /// The other failing dependencies, each from the object at which it branches off. Absent before 0.5.
+    /// The other failing dependencies, each from the object at which it branches off.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub branches: Vec<Vec<PathStep>>,
-    /// What to do about it, if anything is known. Absent before 0.5.
+    /// What to do about it, if anything is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
-    /// What to do in git, if a manager made the first of `causes`. Absent before 0.6.
+    /// What to do in git, if a manager made the first of `causes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<GitRepair>,
-    /// Without a recorded cause: the other faults in the namespace, the worst first. Absent before 0.5.
+    /// Without a recorded cause: the other faults in the namespace, the worst first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_faults: Vec<PathStep>,
-    /// Without a recorded cause: users' other changes in the namespace around the start of the symptom; newest first. Absent before 0.5.
+    /// Without a recorded cause: users' other changes in the namespace around the start of the symptom; newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nearby: Vec<Link>,
     /// Restarts, and changes with the effect of one, that may have brought an earlier change to light; newest first.
@@ -93,10 +93,10 @@ pub struct Diagnosis {
     /// Without a symptom: the last hour's changes of all that the object depends on; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recent: Vec<Link>,
-    /// The revision from which history has the candidates, and the changes around them. Absent before 0.6.
+    /// The revision from which history has the candidates, and the changes around them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes_since: Option<u64>,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
 }
@@ -111,7 +111,7 @@ pub struct PathStep {
     pub relation: Option<String>,
     /// Whether its fault reaches the one before depends on what a program does.
     pub inferred: bool,
-    /// Absent before 0.5.
+    /// Whether it does what its author asked for.
     pub state: HealthState,
     /// Null if it only passes the fault on.
     pub symptom: Option<String>,
@@ -123,7 +123,7 @@ pub struct PathStep {
     pub reason: Option<String>,
     /// Only of the root.
     pub log: Vec<String>,
-    /// The run that `log` is from. Absent before 0.5.
+    /// The run that `log` is from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run: Option<ContainerRun>,
 }
@@ -205,10 +205,10 @@ pub struct Watched {
     pub changed: bool,
     /// Null if it has none.
     pub symptom: Option<String>,
-    /// Its fault is a wait for a node, a volume, an image or a missing object. Absent before 0.6.
+    /// Its fault is a wait for a node, a volume, an image or a missing object.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub waits: bool,
-    /// When one of its containers last ended, if that was after the event and is its fault. In RFC 3339. Absent before 0.6.
+    /// When one of its containers last ended, if that was after the event and is its fault. In RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_crash: Option<String>,
 }
@@ -235,10 +235,10 @@ pub struct Faults {
     pub unhealthy: usize,
     /// One for each root. The worst come first, and then those that affect the most objects.
     pub groups: Vec<FaultGroup>,
-    /// The roots beyond the bound of `groups`, in the same order. Absent before 0.5.
+    /// The roots beyond the bound of `groups`, in the same order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub more_roots: Vec<PathStep>,
-    /// With `affectedBy`. Absent before 0.5.
+    /// With `affectedBy`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watched: Option<Vec<Watched>>,
     /// With `affectedBy` and `probes`: how long the probes of the changed workloads, and then of their dependants, take to report a failure.
@@ -249,19 +249,19 @@ pub struct Faults {
     /// With `affectedBy`: the changed objects that are still rolling out, or that have a fault and had one before.
     pub unfinished: Vec<Key>,
     /// With `affectedBy`: the changed workloads and dependants that had ready pods before, and have none. Finished Jobs, and those that an
-    /// autoscaler has scaled to zero, are left out. Absent before 0.6.
+    /// autoscaler has scaled to zero, are left out.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without_pods: Vec<Key>,
-    /// With `affectedBy` alone: what that event has broken, and is still broken. Absent before 0.6.
+    /// With `affectedBy` alone: what that event has broken, and is still broken.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken: Vec<Broken>,
-    /// With `affectedBy`: the changed objects that have no health of their own. Absent before 0.6.
+    /// With `affectedBy`: the changed objects that have no health of their own.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unjudged: Vec<Key>,
-    /// With `affectedBy`: `watched` tells waits and crashes, and `broken` was searched for. Absent before 0.6.
+    /// With `affectedBy`: `watched` tells waits and crashes, and `broken` was searched for.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub detailed: bool,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
 }
@@ -272,7 +272,7 @@ pub struct Faults {
 pub struct FaultGroup {
     /// The object that the diagnosis starts from.
     pub key: Key,
-    /// The worst of its objects' states. Absent before 0.5.
+    /// The worst of its objects' states.
     pub state: HealthState,
     /// Its path ends at the root.
     pub diagnosis: Diagnosis,
@@ -326,7 +326,7 @@ open_enum! {
 }
 
 impl HealthState {
-    /// For people. Empty in an answer from before 0.5.
+    /// For people.
     pub fn text(&self) -> &str {
         match self {
             Self::AsAsked => "as asked",
@@ -367,7 +367,7 @@ impl HealthState {
 pub struct HealthSpan {
     /// In a diagnosis, the worst of the period.
     pub health: Health,
-    /// At the end of the period, by the object's status alone. Absent before 0.5.
+    /// At the end of the period, by the object's status alone.
     pub state: HealthState,
     /// At the end of the period.
     pub symptom: String,
@@ -404,10 +404,10 @@ pub struct HealthPage {
     pub items: Vec<HealthBand>,
     /// The `skip` parameter of the next page.
     pub next: Option<u64>,
-    /// The `continue` parameter of the next page, which is cheaper than `skip`. Absent before 0.4.
+    /// The `continue` parameter of the next page, which is cheaper than `skip`.
     #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]
     pub resume: Option<String>,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
 }

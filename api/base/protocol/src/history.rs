@@ -59,7 +59,7 @@ pub struct Change {
     /// With `summarize=true`: the Helm operation that made the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operation: Option<HelmOperation>,
-    /// Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
+    /// Present if Argo CD or Flux made the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub managed: Option<crate::ManagedBy>,
     /// In a search, for a RoleBinding or a ClusterRoleBinding: what it grants after the change, or granted before its removal.
@@ -130,10 +130,10 @@ pub struct ChangePage<T = Change> {
     pub folded: Folded,
     /// In the requested order.
     pub items: Vec<T>,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
-    /// On the first page: what all pages together search. Absent before 0.6.
+    /// On the first page: what all pages together search.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<crate::Coverage>,
 }
@@ -244,7 +244,7 @@ pub struct Revision {
     /// The cluster's name, for people, if it was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// With `cluster`: its id, which a recovery or a fork changes. Absent before 0.4.
+    /// With `cluster`: its id, which a recovery or a fork changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub id: Option<uuid::Uuid>,

@@ -22,10 +22,10 @@ pub struct MirrorStatus {
     pub excluded_namespaces: BTreeSet<String>,
     /// What is excluded or may not be read, as `RESOURCE` or `RESOURCE@NAMESPACE`.
     pub unrecorded: BTreeSet<String>,
-    /// Null before 0.4.
-    pub audit: Option<AuthorRecords>,
-    /// The calls of the admission webhook. Null before 0.4.
-    pub admission: Option<AuthorRecords>,
+    /// The records of the audit log.
+    pub audit: AuthorRecords,
+    /// The calls of the admission webhook.
+    pub admission: AuthorRecords,
 }
 
 /// Counts of the records that name authors, since the mirror started.
@@ -108,8 +108,8 @@ pub struct Manifests {
     pub replaces: bool,
     /// To be sent last. They return the fields that `kubectl apply` has taken over to their writers.
     pub patches: Vec<ObjectPatch>,
-    /// The same changes, for a program that makes them itself. Null before 0.4.
-    pub source: Option<SourcePlan>,
+    /// The same changes, for a program that makes them itself.
+    pub source: SourcePlan,
 }
 
 /// A JSON merge patch.

@@ -69,13 +69,17 @@ fn parameter(parameter: &Parameter) -> Value {
         ParameterType::Number => "integer",
         ParameterType::Flag => "boolean",
     };
-    json!({
+    let mut described = json!({
         "name": parameter.name,
         "in": "query",
         "required": parameter.is_required,
         "description": parameter.description,
         "schema": {"type": of_type},
-    })
+    });
+    if parameter.is_deprecated {
+        described["deprecated"] = json!(true);
+    }
+    described
 }
 
 fn response(route: &Route, generator: &mut SchemaGenerator) -> Value {

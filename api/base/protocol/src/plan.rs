@@ -22,7 +22,7 @@ pub struct PlanRequest {
     /// Starts from this revision or time instead of the present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// Missing objects that something else will create. What needs one gets a warning. Servers before 0.6 refuse it.
+    /// Missing objects that something else will create. What needs one gets a warning.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assume: Vec<PlanTarget>,
 }
@@ -114,7 +114,7 @@ pub struct PlanCounts {
     pub volumes_deleted: usize,
     /// Items that should stop a pipeline.
     pub problems: usize,
-    /// New objects' needs that a program which was not run may supply. Absent before 0.5.
+    /// New objects' needs that a program which was not run may supply.
     pub unknown: usize,
     /// With `since`: the past changes that were checked.
     pub checked: usize,
@@ -140,7 +140,7 @@ pub struct Plan {
     pub incomplete: Option<String>,
     /// With `since`: the value of `since` that continues the check.
     pub next: Option<u64>,
-    /// What the answer could not see. Absent before 0.4.
+    /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
 }

@@ -17,7 +17,7 @@ pub struct RecoveryStatus {
     pub reason: Option<String>,
     /// The id of the recovery key, which its file has in a comment.
     pub key_id: Option<String>,
-    /// The last time that a server read the archive back. Absent before 0.4.
+    /// The last time that a server read the archive back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proof: Option<RecoveryProof>,
     /// Why the recovery key does not count as collected, with the remedy. While this is present, the cluster is not recoverable.

@@ -54,7 +54,8 @@ pub struct RestoreRequest {
     /// Rolls the workloads whose pods still carry the change.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub restart: bool,
-    /// Also reverts declared live state, and what programs wrote.
+    /// Also reverts declared live state, and what programs wrote. Deprecated: use `revert` and `revertUsers`.
+    #[schemars(extend("deprecated" = true))]
     #[serde(default, skip_serializing_if = "Not::not")]
     pub include_live_state: bool,
     /// The users whose changes stay.
@@ -63,10 +64,12 @@ pub struct RestoreRequest {
     /// The users whose changes are reverted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revert_users: Vec<String>,
-    /// The claims, as `NAME` or `NAMESPACE/NAME`, that were made again and get their earlier volumes back.
+    /// The claims, as `NAME` or `NAMESPACE/NAME`, that were made again and get their earlier volumes back. Deprecated: use `revert`.
+    #[schemars(extend("deprecated" = true))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replace_claims: Vec<String>,
-    /// Also deletes newer objects whose deletion runs another program's finalizer.
+    /// Also deletes newer objects whose deletion runs another program's finalizer. Deprecated: use `revert`.
+    #[schemars(extend("deprecated" = true))]
     #[serde(default, skip_serializing_if = "Not::not")]
     pub run_finalizers: bool,
     /// Deleted custom resources return without their last status.
@@ -191,16 +194,19 @@ pub struct RestoreResult {
     pub dry_run: bool,
     /// The events that it wrote.
     pub revisions: Vec<u64>,
-    /// The objects that it could not restore, and the claims that lack their data.
+    /// The objects that it could not restore, and the claims that lack their data. Deprecated: read `notBack`.
+    #[schemars(extend("deprecated" = true))]
     pub left: Vec<RestoreNote>,
     /// How often it planned.
     pub plans: usize,
     /// The objects that differ from the past by design.
     pub warnings: Vec<RestoreNote>,
-    /// The live state and the programs' changes that it left alone.
+    /// The live state and the programs' changes that it left alone. Deprecated: read `kept`.
+    #[schemars(extend("deprecated" = true))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub live_state: Vec<RestoreNote>,
-    /// What the final comparison with the moment found, beyond the other lists.
+    /// What the final comparison with the moment found, beyond the other lists. Deprecated: read `notBack` and `kept`.
+    #[schemars(extend("deprecated" = true))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<RestoreNote>,
     /// For an undo: the selected events.
@@ -209,29 +215,27 @@ pub struct RestoreResult {
     /// For an undo: what has changed again, and stays so.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<RestoreNote>,
-    /// 0 if everything selected is back, or would be after a dry run; otherwise 1. Servers before 0.4 omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub exit_code: Option<u8>,
-    /// The selected objects that are not back. Only these give the exit code 1. Servers before 0.5 omit it.
+    /// 0 if everything selected is back, or would be after a dry run; otherwise 1.
+    pub exit_code: u8,
+    /// The selected objects that are not back. Only these give the exit code 1.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_back: Vec<RestoreNote>,
-    /// The selected objects that stay as they are in whole or in part, with the reason. Servers before 0.5 omit it.
+    /// The selected objects that stay as they are in whole or in part, with the reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<RestoreNote>,
     /// The selected objects that are not known to be back, because their comparison or the search for their pods was cut or forbidden.
-    /// They are among the `warnings` too, and do not change the exit code. Servers before 0.6 omit it.
+    /// They are among the `warnings` too, and do not change the exit code.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<RestoreNote>,
-    /// Whether a conflict or harm without an answer stopped it. Servers before 0.5 omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub stopped: Option<bool>,
+    /// Whether a conflict or harm without an answer stopped it.
+    pub stopped: bool,
     /// Why the result was not tried in a sandbox.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untried: Option<String>,
     /// The pods, and a CronJob's Jobs, that will go on carrying the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stale_pods: Vec<RestoreNote>,
-    /// The keys of those that are Jobs or their pods, and so are meant to end by themselves. Servers before 0.6 omit it.
+    /// The keys of those that are Jobs or their pods, and so are meant to end by themselves.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub of_jobs: Vec<String>,
     /// The same request with `restart`, if that replaces one of those pods.
@@ -243,10 +247,10 @@ pub struct RestoreResult {
     /// What only the caller can decide. Their objects are also in `left` or `conflicts`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub questions: Vec<RestoreQuestion>,
-    /// The command that brings back more of the rest. It destroys no data, and reverts no lock. Servers before 0.5 may give several, to be run in order.
+    /// The command that brings back more of the rest. It destroys no data, and reverts no lock.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cures: Vec<RestoreCommand>,
-    /// The managers of Argo CD or Flux that will take back a part of it. Their objects are also in `left`. Servers before 0.6 omit it.
+    /// The managers of Argo CD or Flux that will take back a part of it. Their objects are also in `left`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub taken_back: Vec<TakenBack>,
     /// Only the kinds that the caller may list were compared.
@@ -266,7 +270,7 @@ pub struct RestoreResult {
 impl RestoreResult {
     /// Whether all that was selected is known to be back or kept, no later change stays in its way, and no pod goes on carrying it.
     pub fn is_complete(&self) -> bool {
-        self.exit_code != Some(1)
+        self.exit_code != 1
             && self.left.is_empty()
             && self.unchecked.is_empty()
             && self.conflicts.is_empty()
@@ -283,13 +287,13 @@ pub struct RestoreQuestion {
     /// The program, to be added to `revertUsers` or `keepUsers`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The claim, to be added to `replaceClaims`.
+    /// The claim, as the deprecated `replaceClaims` takes it. `object` names it too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
     /// The object, to be added to `revert` or `keep`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object: Option<Key>,
-    /// For a manager that would delete objects again: those to be added to `revert` or `keep`. Servers before 0.6 omit it.
+    /// For a manager that would delete objects again: those to be added to `revert` or `keep`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Key>,
     /// For a conflict: its fields, from their present values to the earlier ones. A Secret has none.
@@ -324,7 +328,8 @@ pub struct TakenBack {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreCommand {
-    /// For a shell.
+    /// For a shell. It has no flag for the deprecated fields of `request`, and keeps the whole kind of a name that is excluded in every
+    /// namespace.
     pub command: String,
     /// The same as a `RestoreRequest`, without an upload's objects.
     pub request: Value,

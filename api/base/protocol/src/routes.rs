@@ -44,7 +44,7 @@ pub const ROUTES: &[Route] = &[
         optional("probes", Flag, "With `affectedBy`: also give `probeSeconds`."),
     ]),
     route("GET", "health", "Show the health of workloads and nodes over time", &[Json(of::<HealthPage>)]).query(&[
-        NAMESPACE, FROM, TO, optional("skip", Number, "The number of objects on the pages before."),
+        NAMESPACE, FROM, TO, optional("skip", Number, "The number of objects on the pages before. Deprecated: use `continue`.").deprecated(),
         optional("continue", Text, "Where the page begins, as the page before has said. It replaces `skip`."),
     ]),
     route("GET", "rights", "List a user's rights, and who granted them", &[Json(of::<Rights>)]).query(&[
@@ -266,7 +266,17 @@ pub struct Parameter {
     pub name: &'static str,
     pub(crate) of_type: ParameterType,
     pub(crate) is_required: bool,
+    pub(crate) is_deprecated: bool,
     pub(crate) description: &'static str,
+}
+
+impl Parameter {
+    const fn deprecated(self) -> Self {
+        Self {
+            is_deprecated: true,
+            ..self
+        }
+    }
 }
 
 pub(crate) enum ParameterType {
@@ -331,6 +341,7 @@ const fn optional(
         name,
         of_type,
         is_required: false,
+        is_deprecated: false,
         description,
     }
 }

@@ -32,23 +32,22 @@ pub struct Status {
     pub fault: Option<String>,
     /// Whether its history has diverged from the majority's.
     pub fenced: bool,
-    /// Whether no leader with a majority has answered it for 5 s. Absent if false, and before 0.3.
+    /// Whether no leader with a majority has answered it for 5 s. Absent if false.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub majority_lost: bool,
     /// Problems that do not keep it from serving.
     pub warnings: Vec<String>,
     /// The members that it knows.
     pub members: Vec<Peer>,
-    /// Which voters the cluster can lose now, as it sees the links between the members. Absent before 0.5.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub resilience: Option<Resilience>,
+    /// Which voters the cluster can lose now, as it sees the links between the members.
+    pub resilience: Resilience,
     /// The oldest retained revision; 0 if nothing was pruned.
     pub horizon: u64,
     /// The same for the resources that have a horizon of their own.
     pub horizons: BTreeMap<String, u64>,
     /// The number of holds on history.
     pub holds: usize,
-    /// The size and growth of its history. Absent just after its start, and before 0.3.
+    /// The size and growth of its history. Absent just after its start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: Option<HistorySize>,
     /// Its flags that replace parts of the retention policy while it leads.
@@ -56,26 +55,23 @@ pub struct Status {
     pub retention_flags: Vec<String>,
     /// The format level.
     pub level: u32,
-    /// The highest format level that it reads. Absent before 0.3.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub supported_level: Option<u32>,
+    /// The highest format level that it reads.
+    pub supported_level: u32,
     /// The cluster's id.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub cluster: Option<Uuid>,
-    /// The encryption of Secrets. Absent before 0.2.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub secrets: Option<EncryptionSummary>,
+    /// The encryption of Secrets.
+    pub secrets: EncryptionSummary,
     /// Present with `--archive`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveStatus>,
-    /// Whether the cluster can be recovered from that archive. Absent before 0.3.
+    /// Whether the cluster can be recovered from that archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
-    /// The background check of its stored data. Absent before 0.3.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub scrub: Option<ScrubStatus>,
-    /// Its CAs, its own certificate, and those of the 100 connected nodes that expire first. Absent before 0.5.
+    /// The background check of its stored data.
+    pub scrub: ScrubStatus,
+    /// Its CAs, its own certificate, and those of the 100 connected nodes that expire first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<CertificateStatus>,
     /// Present if it records another cluster.
@@ -102,9 +98,8 @@ pub struct Resilience {
     pub down: Vec<String>,
     /// The broken links, except those to members that are down.
     pub broken_links: Vec<BrokenLink>,
-    /// The voters that are not down, and yet do not count towards a majority. Absent before 0.6, whose verdict ignores them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub not_counted: Option<Vec<NotCounted>>,
+    /// The voters that are not down, and yet do not count towards a majority.
+    pub not_counted: Vec<NotCounted>,
 }
 
 /// A voter that would not store a new entry.
@@ -151,7 +146,7 @@ pub struct ScrubStatus {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Build {
-    /// The program's version. Absent if unknown, as for a server before 0.3.
+    /// The program's version. Absent if unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The commit that the program was built from, or `unknown` for a build without git. Absent if the version is.

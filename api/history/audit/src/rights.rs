@@ -115,7 +115,7 @@ impl Search<'_> {
             };
             statement.add(self.call, &issued)?;
         }
-        self.rights.coverage = Some(statement.finish(&mut self.rights.unseen));
+        self.rights.coverage = statement.finish(&mut self.rights.unseen);
         Ok(())
     }
 

@@ -97,7 +97,7 @@ impl Mirrored {
             notes.extend(super::helm::warning(key, &step.recorded));
         }
         Ok(Manifests {
-            source: Some(plan),
+            source: plan,
             ..manifests
         })
     }

@@ -79,7 +79,7 @@ pub(crate) fn serve(
         majority_lost: replica.is_majority_lost(),
         warnings,
         members: members.collect(),
-        resilience: Some(resilience(replica)),
+        resilience: resilience(replica),
         horizon: view.retention.horizon(),
         holds: view.retention.holds().count(),
         horizons: horizons
@@ -88,12 +88,12 @@ pub(crate) fn serve(
         history: retention::status::size(replica),
         retention_flags: retention::status::flags(replica),
         level: view.level,
-        supported_level: Some(replica.max_supported_version()),
+        supported_level: replica.max_supported_version(),
         cluster: Some(view.cluster),
-        secrets: Some(State::of(&view).summary()),
+        secrets: State::of(&view).summary(),
         archive,
         recovery: recovery.map(Recoverability::status),
-        scrub: Some(crate::scrub_status::of(replica)),
+        scrub: crate::scrub_status::of(replica),
         certificates,
         mirror,
         build: own_build(),
@@ -119,7 +119,7 @@ fn resilience(replica: &Replica) -> Resilience {
         up: found.up,
         down: found.down,
         broken_links: broken_links.collect(),
-        not_counted: Some(not_counted.collect()),
+        not_counted: not_counted.collect(),
     }
 }
 

@@ -85,7 +85,7 @@ test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster })
   cluster.kubectl("-n team set image deployment/shown *=a\u202eb");
   const mirror = await cluster.mirror(flags);
 
-  const response = await page.goto(`${MIRROR}/console/health?ns=team`);
+  const response = await page.goto(`${MIRROR}/console/timeline?ns=team`);
   expect((await response?.securityDetails())?.subjectName).toBe("our-own");
   await page.getByRole("button", { name: "Sign in with localhost" }).click();
   await page.locator("[name=login]").fill("ann");

@@ -15,9 +15,8 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   cluster.kubectl(`${as("bob")} cordon ${node}`);
   cluster.kubectl(`-n mill ${as("carol")} patch deployment web -p ${badRollout("web")}`);
   cluster.kubectl(`-n mill ${as("bob")} scale deployment cart --replicas 2`);
-  await page.goto((await cluster.console()).url("health?ns=mill"));
+  await page.goto((await cluster.console()).url("timeline?ns=mill"));
   await expect(page.getByTitle("Cluster", { exact: true })).toHaveText("harbour");
-  await expect(page).toHaveURL(/timeline\?ns=mill/);
   const lanes = page.getByRole("listitem").filter({ hasText: "of store in mill" });
   await expect(lanes).toHaveCount(2);
   // Its start and its growth are no outages.
@@ -51,7 +50,7 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
 
 test("a link to the health of an object opens its diagnosis", async ({ page, cluster }) => {
   cluster.apply([namespace("links"), deployment("links", "old", 1)]);
-  await page.goto((await cluster.console()).url("health?ns=links&resource=apps/deployments&namespace=links&name=old"));
+  await page.goto((await cluster.console()).url("timeline?ns=links&of=apps/deployments&namespace=links&name=old"));
   await expect(page.getByRole("complementary", { name: "Diagnosis" })).toContainText("deployments/old");
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("Timeline");
 });

@@ -5,7 +5,6 @@ import { createRoot } from "react-dom/client";
 import { queryClient } from "./api/queries";
 import { startSession } from "./api/session";
 import { App } from "./app";
-import { upgradeOldLink } from "./state/location";
 import { applyTheme, savedTheme } from "./state/theme";
 import "./styles/base.css";
 import "./styles/shell.css";
@@ -16,7 +15,6 @@ import "./styles/health.css";
 
 applyTheme(savedTheme());
 await startSession();
-upgradeOldLink();
 const root = document.getElementById("root");
 if (root) {
   createRoot(root).render(

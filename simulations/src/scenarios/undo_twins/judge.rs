@@ -111,7 +111,7 @@ pub async fn run(seed: u64, circumstances: Circumstances, score: &mut Score) {
     let mut request = json!({"undo": {"revision": twins.record.revision}, "restart": true});
     let mut result = twins.undo(&request).await;
     if twins.record.has_lost_claim {
-        match result.cures.first().filter(|_| result.exit_code == Some(1)) {
+        match result.cures.first().filter(|_| result.exit_code == 1) {
             Some(cure) => {
                 request = cure.request.clone();
                 result = twins.undo(&request).await;
@@ -131,7 +131,7 @@ pub async fn run(seed: u64, circumstances: Circumstances, score: &mut Score) {
     if has_lost_pods(&twins) {
         errors.push("the undo has cost ready pods, and asked nothing".to_owned());
     }
-    if result.stopped == Some(true) && result.conflicts.is_empty() {
+    if result.stopped && result.conflicts.is_empty() {
         score.stopped_for_harm += 1;
         twins.force(&request, &result).await;
         if !has_lost_pods(&twins) {
@@ -150,7 +150,7 @@ pub async fn run(seed: u64, circumstances: Circumstances, score: &mut Score) {
         after_undo = Some(twins.differences().await);
     }
 
-    let is_back = result.exit_code == Some(0) && twins.wait(&request, &result).await;
+    let is_back = result.exit_code == 0 && twins.wait(&request, &result).await;
     let differences = twins.differences().await;
     if is_back && !differences.is_empty() {
         errors.push(format!("a false success of --wait, with {differences:?}"));

@@ -40,6 +40,31 @@ fn answers_of_other_releases_are_read_and_printed_unchanged() {
 }
 
 #[test]
+fn the_document_marks_what_newer_fields_duplicate() {
+    let document = openapi::document();
+    let mut marked = Vec::new();
+    for (schema, definition) in document["components"]["schemas"].as_object().unwrap() {
+        let fields = definition["properties"].as_object().into_iter().flatten();
+        let fields = fields.filter(|(_, field)| field["deprecated"] == true);
+        marked.extend(fields.map(|(name, _)| format!("{schema}.{name}")));
+    }
+    let expected = [
+        "RestoreRequest.includeLiveState",
+        "RestoreRequest.replaceClaims",
+        "RestoreRequest.runFinalizers",
+        "RestoreResult.left",
+        "RestoreResult.liveState",
+        "RestoreResult.differences",
+    ];
+    assert_eq!(marked, expected);
+
+    let parameters = &document["paths"]["/reckon/v1/health"]["get"]["parameters"];
+    let parameters = parameters.as_array().unwrap().iter();
+    let marked = parameters.filter(|it| it["deprecated"] == true);
+    assert_eq!(Vec::from_iter(marked.map(|it| &it["name"])), ["skip"]);
+}
+
+#[test]
 fn unset_fields_are_not_sent() {
     assert_eq!(to_json(&RestoreRequest::default()), "{}");
     assert_eq!(to_json(&JoinRequest::default()), "{}");

@@ -94,7 +94,7 @@ async fn answer(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusE
         let mut statement = Statement::default();
         let to = end.time()?.unwrap_or(now).min(now);
         statement.add(call, &question(call, from, to))?;
-        holders.coverage = Some(statement.finish(&mut holders.unseen));
+        holders.coverage = statement.finish(&mut holders.unseen);
         Ok(Reply::json(200, &holders))
     })
 }

@@ -39,8 +39,8 @@ pub fn request(request: &RestoreRequest, first: &RestoreResult) -> RestoreReques
     if undo.since.is_some() && undo.until.is_none() {
         undo.until = Some(first.at.to_string());
     }
-    // A new conflict would stop the dry run. Reverted, it shows the present value. A server before 0.5 cannot do that.
-    undo.revert_conflicts = first.conflicts.is_empty() && first.stopped.is_some();
+    // A new conflict would stop the dry run. Reverted, it shows the present value.
+    undo.revert_conflicts = first.conflicts.is_empty();
     undo.skip_conflicts = !undo.revert_conflicts;
     again
 }
@@ -63,7 +63,7 @@ pub fn obstacles(first: &RestoreResult, again: &RestoreResult) -> Vec<Obstacle> 
     let is_new = |note: &&RestoreNote| first.conflicts.iter().all(|it| it.key != note.key);
     let mut unconfirmed = Vec::from_iter(again.unchecked.iter());
     // A restore's scope also has what programs go on changing, which is no failure of the service.
-    if again.stopped == Some(true) || !first.undone.is_empty() {
+    if again.stopped || !first.undone.is_empty() {
         unconfirmed.extend(&again.not_back);
         unconfirmed.extend(again.conflicts.iter().filter(is_new));
     }

@@ -92,7 +92,7 @@ impl Gate {
         verdict
     }
 
-    /// What has failed because of the release. None if nothing has, or if time may still cure it. A server before 0.6 cannot tell.
+    /// What has failed because of the release. None if nothing has, or if time may still cure it.
     fn settled_failures(&self, faults: &Faults) -> Option<Vec<Watched>> {
         let mut failed = Vec::new();
         for object in watched(faults)
@@ -109,7 +109,7 @@ impl Gate {
                 failed.push(object);
             }
         }
-        (faults.detailed && !failed.is_empty()).then_some(failed)
+        (!failed.is_empty()).then_some(failed)
     }
 }
 
@@ -127,7 +127,7 @@ mod tests {
 
     fn answer(watched: Value, cause: u64) -> Value {
         let group = json!({"diagnosis": {"causes": [{"change": {"revision": cause}}]}});
-        json!({"detailed": true, "watched": watched, "groups": [group]})
+        json!({"watched": watched, "groups": [group]})
     }
 
     fn failed(mut more: Value) -> Value {
@@ -175,7 +175,7 @@ mod tests {
     fn only_a_settled_failure_of_the_release_ends_the_wait() {
         use Verdict::{Guilty, OtherCause, Passed};
         type Row = (&'static str, fn(u64) -> Value, Verdict, u64);
-        let rows: [Row; 9] = [
+        let rows: [Row; 8] = [
             (
                 "at once",
                 |_| answer(json!([failed(json!({}))]), OURS),
@@ -240,16 +240,6 @@ mod tests {
                 },
                 Passed,
                 110,
-            ),
-            (
-                "an older server",
-                |_| {
-                    let mut answer = answer(json!([failed(json!({}))]), OURS);
-                    answer["detailed"] = json!(false);
-                    answer
-                },
-                Guilty,
-                300,
             ),
         ];
         for (name, answer_at, verdict, second) in rows {

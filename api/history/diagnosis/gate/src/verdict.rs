@@ -25,20 +25,20 @@ impl Verdict {
     }
 }
 
-/// The changed objects, and the dependants that are worse off than before. A server before 0.5 gives no states.
+/// The changed objects, and the dependants that are worse off than before. If the question named no event, as after a restore that
+/// wrote nothing, every fault counts.
 pub fn watched(faults: &Faults) -> Vec<Watched> {
-    let of = |key: &Key, state, changed| Watched {
-        key: key.clone(),
-        state,
-        changed,
+    if let Some(watched) = &faults.watched {
+        return watched.clone();
+    }
+
+    let failed = faults.groups.iter().map(|group| Watched {
+        key: group.key.clone(),
+        state: HealthState::Failed,
+        changed: true,
         ..Watched::default()
-    };
-    let failed = faults.groups.iter();
-    let failed = failed.map(|it| of(&it.key, HealthState::Failed, true));
-    let unfinished = faults.unfinished.iter();
-    let unfinished = unfinished.map(|it| of(it, HealthState::InProgress, true));
-    let of_older_server = || failed.chain(unfinished).collect();
-    faults.watched.clone().unwrap_or_else(of_older_server)
+    });
+    failed.collect()
 }
 
 fn is_complete(faults: &Faults) -> bool {
@@ -185,10 +185,9 @@ mod tests {
     }
 
     #[test]
-    fn an_older_server_and_a_bound_are_understood() {
+    fn an_answer_about_no_event_and_a_bound_are_understood() {
         check(json!({}), Passed);
         check(json!({"groups": [group(&[OURS], &json!([]))]}), Guilty);
-        check(json!({"unfinished": [{}]}), Unexplained);
         check(
             json!({"watched": [], "unseen": [{"reason": "limit"}]}),
             Incomplete,

@@ -17,9 +17,8 @@ use http::StatusCode;
 use protocol::{JoinedServer, JoiningServer};
 use rcgen::{CertificateParams, KeyPair};
 use security::authority;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::files;
@@ -317,14 +316,7 @@ async fn post<T: DeserializeOwned>(
         Ok(answer) => return Ok(answer),
         Err(failure) => failure,
     };
-    let is_reusable = body.server.is_some() || body.node.is_some();
-    let is_too_old =
-        is_reusable && is_bad_request(&failure) && lacks_reusable_tokens(&client).await;
     match failure {
-        // During an upgrade, another server may be new enough.
-        _ if is_too_old => Err(JoinError::Retryable(anyhow::anyhow!(
-            "{server} runs a release without reusable tokens: upgrade it, or join through another server"
-        ))),
         RequestError::Rejected {
             code: StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST,
             message,
@@ -334,17 +326,6 @@ async fn post<T: DeserializeOwned>(
         ))),
         failure => Err(JoinError::Retryable(failure.into())),
     }
-}
-
-/// A server of 0.1 refuses the field `node` with 400 even if it is null. Later ones answer 403, because the token is missing.
-async fn lacks_reusable_tokens(client: &Client) -> bool {
-    let probe = json!({"node": null});
-    let answer = client.post::<IgnoredAny>(JOIN_PATH, &probe).await;
-    answer.is_err_and(|failure| is_bad_request(&failure))
-}
-
-fn is_bad_request(failure: &RequestError) -> bool {
-    matches!(failure, RequestError::Rejected { code, .. } if *code == StatusCode::BAD_REQUEST)
 }
 
 fn store_certificates(own: &Files, authority: &str, certificate: &str) -> Result<()> {

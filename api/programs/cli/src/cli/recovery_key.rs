@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use http::StatusCode;
-use protocol::{NewRecoveryKey, RecoveryKeyRequest, Status};
+use protocol::{NewRecoveryKey, RecoveryKeyRequest};
 
 use client::connection::Connection;
 use client::output;
@@ -64,10 +64,6 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     };
     let (Command::Create(target) | Command::Replace { target, .. }) = args.command;
     let (client, shown) = (target.connection.client()?, target.file.display());
-    let status: Status = client.read("/reckon/v1/status").await?;
-    status
-        .recovery
-        .context("the server's release has no recovery keys; upgrade every server first")?;
     // The key is on disk before any backup depends on it.
     let key = crate::recovery_key::generate(&target.file)?;
     let request = RecoveryKeyRequest {

@@ -58,6 +58,7 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
+    client.require_supported_release().await?;
     let Some(name) = &args.name else {
         return holders::run(&client, &args).await;
     };
@@ -77,16 +78,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .iter()
             .map(|group| format!("&group={}", escape(group))),
     );
-    let Some(rights) = client.read_optional::<Received<Rights>>(&path).await? else {
-        anyhow::bail!("this server cannot list rights; upgrade it")
-    };
+    let rights: Received<Rights> = client.read(&path).await?;
     if args.csv {
         output::write(&csv(&rights)?)?;
         rights
             .notes
             .iter()
             .for_each(|it| output::eprint_line(&output::escape(it)));
-        unseen::print_with_coverage(rights.coverage.as_ref(), &rights.unseen);
+        unseen::print_with_coverage(Some(&rights.coverage), &rights.unseen);
         return Ok(ExitCode::SUCCESS);
     }
     output::print(args.connection.output, &rights, || {
@@ -121,7 +120,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .map(|line| output::escape(line) + "\n")
             .collect()
     })?;
-    unseen::print_with_coverage(rights.coverage.as_ref(), &rights.unseen);
+    unseen::print_with_coverage(Some(&rights.coverage), &rights.unseen);
     Ok(ExitCode::SUCCESS)
 }
 

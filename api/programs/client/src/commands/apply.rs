@@ -94,15 +94,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     );
     let scope = match args.wait {
         Some(_) => {
+            client.require_supported_release().await?;
             super::health_watch::scope(&client, namespace.map_or("default", String::as_str)).await?
         }
         None => None,
     };
     let report: Received<ApplyResult> = match client.post(&path, &ApplyRequest { files }).await {
         Err(RequestError::Rejected { code, message, .. }) if code == 422 => bail!(message),
-        Err(RequestError::Rejected { code, .. }) if code == 404 => {
-            bail!("this server does not support atomic apply; upgrade it")
-        }
         answer => answer?,
     };
     for object in &report.objects {

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use protocol::Received;
 use serde::de::IgnoredAny;
 
@@ -24,9 +24,7 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     // It is only passed on, so that this command can also save one of a later format.
-    let checkpoint: Option<Received<IgnoredAny>> =
-        client.read_optional("/reckon/v1/checkpoint").await?;
-    let checkpoint = checkpoint.context("this server cannot sign checkpoints; upgrade it")?;
+    let checkpoint: Received<IgnoredAny> = client.read("/reckon/v1/checkpoint").await?;
     let format = args.connection.output.unwrap_or(Format::Json);
     output::print(Some(format), &checkpoint, String::new)?;
     Ok(ExitCode::SUCCESS)

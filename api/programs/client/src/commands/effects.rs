@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use eventstore::Time;
 use protocol::{Cut, Effect, Effects, Received};
 
@@ -43,8 +43,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let namespace = super::resource::escape(namespace.map_or("", String::as_str));
     let path =
         format!("/reckon/v1/effects?revision={revision}&limit={limit}&namespace={namespace}");
-    let answer: Option<Received<Effects>> = client.read_optional(&path).await?;
-    let answer = answer.context("this server cannot list effects; upgrade it")?;
+    let answer: Received<Effects> = client.read(&path).await?;
     output::print(args.connection.output, &answer, || text(&answer))?;
     super::unseen::print(&answer.unseen);
     Ok(ExitCode::SUCCESS)

@@ -16,7 +16,6 @@ use self::parquet::Parquet;
 use super::search::{self, MAX_PAGE, Search};
 use super::unseen;
 use crate::connection::Connection;
-use crate::output;
 use audit::AuditLog;
 use writer::{JsonLines, Writer};
 
@@ -68,11 +67,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     search.set("unfold", &(!args.fold).to_string());
     search.set("objects", "true");
     let lines = JsonLines(BufWriter::new(io::stdout()));
-    let from_the_start = args.search.since.is_none();
     let written = match args.format {
-        Format::Jsonl => export(&search, lines, from_the_start).await?,
-        Format::Audit => export(&search, AuditLog(lines), from_the_start).await?,
-        Format::Parquet => export(&search, Parquet::new(lines.0)?, from_the_start).await?,
+        Format::Jsonl => export(&search, lines).await?,
+        Format::Audit => export(&search, AuditLog(lines)).await?,
+        Format::Parquet => export(&search, Parquet::new(lines.0)?).await?,
     };
     match written {
         // The reader has all it wants, as with `| head`.
@@ -83,19 +81,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// The outer error is the server's, and the inner one the writer's.
-async fn export(
-    search: &Search<'_>,
-    mut writer: impl Writer,
-    from_the_start: bool,
-) -> Result<io::Result<()>> {
+async fn export(search: &Search<'_>, mut writer: impl Writer) -> Result<io::Result<()>> {
     let mut page = search.page("oldest", MAX_PAGE, None).await?;
     let (coverage, mut outside) = (page.coverage.take(), Vec::new());
-    if from_the_start && page.horizon > 0 && coverage.is_none() {
-        let horizon = page.horizon;
-        output::eprint_line(&format!(
-            "History before revision {horizon} has been pruned."
-        ));
-    }
     loop {
         unseen::add(&mut outside, page.unseen);
         if let Err(error) = page

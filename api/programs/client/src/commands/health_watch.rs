@@ -25,7 +25,7 @@ pub struct Subject<'a> {
 pub async fn scope(client: &Client, namespace: &str) -> Result<Option<String>> {
     let probe = async |namespace| {
         client
-            .read_optional::<Faults>(&format!(
+            .read::<Faults>(&format!(
                 "/reckon/v1/faults?namespace={}",
                 escape(namespace)
             ))
@@ -37,9 +37,8 @@ pub async fn scope(client: &Client, namespace: &str) -> Result<Option<String>> {
         }
         answer => (answer, None),
     };
-    answer?
-        .map(|_| scope)
-        .context("this server does not support --wait; upgrade it")
+    answer?;
+    Ok(scope)
 }
 
 impl Subject<'_> {

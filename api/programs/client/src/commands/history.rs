@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::columns::CSV;
 use super::resource::{Target, escape};
-use super::search::{self, MAX_PAGE, Search, Unsupported};
+use super::search::{self, MAX_PAGE, Search};
 use super::unseen;
 use crate::connection::Connection;
 use crate::output::{self, Format};
@@ -109,11 +109,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     search.set("unfold", &args.unfold.to_string());
     // A follower must get each record once, so it selects by the time of writing.
     if !args.follow {
-        search.set_if_known("happened").await;
+        search.set("happened", "true");
     }
     // JSON, YAML and CSV keep the rows that programs rely on.
     if format.is_none() && !args.csv && !args.unfold {
-        search.set_if_known("summarize").await;
+        search.set("summarize", "true");
     }
     if let Some(before) = args.before {
         search.set_range("before", &before.to_string());
@@ -215,13 +215,9 @@ async fn object_history(
 ) -> Result<ExitCode> {
     let format = args.connection.output;
     // Programs rely on the content of `-o json`, which therefore takes only its coverage from a search.
-    let searched = match format {
-        Some(_) => coverage_only(search).await,
-        None => newest(search, limit).await,
-    };
-    let mut listing = match searched {
-        Err(error) if error.is::<Unsupported>() => Listing::default(),
-        listing => listing?,
+    let mut listing = match format {
+        Some(_) => coverage_only(search).await?,
+        None => newest(search, limit).await?,
     };
 
     if listing.is_empty() {
@@ -305,18 +301,13 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
 /// Says what was searched, and what the listing leaves out.
 fn note_older(args: &Args, search: &Search<'_>, listing: &Listing, limit: usize) {
     unseen::print_with_scope(&search.scope, listing.coverage.as_ref(), &listing.unseen);
-    match (listing.older, listing.horizon) {
-        (Some(older), _) if args.limit.is_none() && limit == DEFAULT_LIMIT => {
-            output::eprint_line(&format!(
-                "Showing the newest {limit} changes; use '--before {older}' to list older ones."
-            ));
-        }
-        (None, horizon @ 1..) if args.search.since.is_none() && listing.coverage.is_none() => {
-            output::eprint_line(&format!(
-                "History before revision {horizon} has been pruned."
-            ))
-        }
-        _ => {}
+    if let Some(older) = listing.older
+        && args.limit.is_none()
+        && limit == DEFAULT_LIMIT
+    {
+        output::eprint_line(&format!(
+            "Showing the newest {limit} changes; use '--before {older}' to list older ones."
+        ));
     }
 }
 

@@ -13,7 +13,6 @@ use crate::signal::shutdown_signal;
 mod answers;
 mod confirm;
 mod manifests;
-mod outcomes;
 mod source;
 mod stream;
 mod summary;
@@ -72,6 +71,7 @@ pub async fn run(
     home: Option<&str>,
     format: Option<Format>,
 ) -> Result<ExitCode> {
+    client.require_supported_release().await?;
     if let Some(hint) = namespace_hint(&request) {
         output::eprint_line(&hint);
     }
@@ -118,9 +118,7 @@ pub async fn run(
         .as_ref()
         .filter(|_| format.is_none() && !restore.request().dry_run)
     {
-        Some(manifests) => {
-            manifests::print(restore.request(), &answer, manifests, flags.show_secrets)?
-        }
+        Some(manifests) => manifests::print(&answer, manifests, flags.show_secrets)?,
         None => output::print(format, &answer, || {
             text::render(restore.request(), &answer, None)
         })?,

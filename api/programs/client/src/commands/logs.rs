@@ -82,9 +82,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 .map(|last| (last.event.first - 1).to_string())
         }
     };
-    // An earlier release would ignore `restart`, and refuses this prefix.
     let at = at
-        .or(args.restart.map(|_| "now".to_owned()))
         .map(|at| format!("/at/{}", escape(&at)))
         .unwrap_or_default();
     let mut path = format!(

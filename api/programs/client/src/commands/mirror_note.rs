@@ -46,21 +46,21 @@ pub fn authors(mirror: &MirrorStatus) -> Vec<String> {
         ("Admission reviews", mirror.admission),
     ]
     .into_iter()
-    .filter_map(|(label, counts)| {
-        let it = counts.filter(|it| it.read + it.unreadable + it.refused > 0)?;
+    .filter(|(_, it)| it.read + it.unreadable + it.refused > 0)
+    .map(|(label, it)| {
         let refused = (it.refused > 0).then(|| {
             format!(
                 " {} calls were refused, so their changes may lack authors.",
                 it.refused
             )
         });
-        Some(format!(
+        format!(
             "{label} since the start: {} read, {} matched, {} unreadable.{}",
             it.read,
             it.matched,
             it.unreadable,
             refused.unwrap_or_default()
-        ))
+        )
     })
     .collect()
 }

@@ -4,7 +4,7 @@ use super::event_text::{actor, key};
 use super::resource::{Target, escape};
 use crate::connection::Connection;
 use crate::exit_code::{PLAN_HAS_PROBLEMS, PLAN_IS_INCOMPLETE};
-use crate::rest::{Client, RequestError};
+use crate::rest::Client;
 use crate::{input, output};
 use anyhow::Result;
 use protocol::{Consequence, Plan, PlanItem, PlanRequest, PlanTarget};
@@ -104,12 +104,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         escape(&args.field_manager),
         escape(namespace)
     );
-    let mut plan: Plan = match client.post(&path, &request).await {
-        Err(RequestError::Rejected { code, .. }) if code == 405 => {
-            anyhow::bail!("this server cannot plan; upgrade it")
-        }
-        answer => answer?,
-    };
+    let mut plan: Plan = client.post(&path, &request).await?;
     while let Some(next) = plan.next {
         request.since = Some(next.to_string());
         add_page(&mut plan, client.post(&path, &request).await?);

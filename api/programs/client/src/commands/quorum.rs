@@ -38,8 +38,8 @@ pub struct Quorum<'a> {
     /// The status that names the leader, the term and the members: the leader's, if it has answered.
     pub source: &'a Status,
     pub majority: Majority,
-    /// The most complete report. `None` if the servers are of releases before 0.5.
-    pub view: Option<View<'a>>,
+    /// The most complete report.
+    pub view: View<'a>,
     statuses: Vec<&'a Status>,
 }
 
@@ -60,7 +60,7 @@ fn leads_majority(status: &Status) -> bool {
     is_majority(answering.count(), status)
 }
 
-/// A leader's `answers` show the loss sooner than `majority_lost` does, and in every release.
+/// A leader's `answers` show the loss sooner than `majority_lost` does.
 fn has_lost_majority(status: &Status) -> bool {
     let is_silent = |voter: &Peer| voter.answers == Some(false);
     let others = voters(status).filter(|it| !is_silent(it)).count();
@@ -101,11 +101,7 @@ impl<'a> Quorum<'a> {
                 false => Majority::Lost,
             };
         }
-        // A follower of a release before 0.3 goes on naming a dead leader, and does not report the loss.
-        let reports_loss = source.build.version.is_some() || leads_majority(source);
-        if !reports_loss && !self.has_majority_answered() {
-            Majority::Unknown
-        } else if source.leader.is_some() {
+        if source.leader.is_some() {
             Majority::Confirmed
         } else {
             Majority::Electing
@@ -114,9 +110,7 @@ impl<'a> Quorum<'a> {
 
     /// Whether the source, which has no majority, still reaches a part of a possible majority that this command does not reach.
     fn may_others_serve(&self) -> bool {
-        let Some(View { server, resilience }) = self.view else {
-            return false;
-        };
+        let View { server, resilience } = self.view;
         let mut others = self.unanswered_voters();
         others.retain(|it| !resilience.down.contains(&it.name));
         let is_reached = |voter: &&Peer| {
@@ -150,9 +144,9 @@ impl<'a> Quorum<'a> {
     pub fn liveness(&self, name: &str) -> Liveness {
         let member = self.source.members.iter().find(|it| it.name == name);
         let answers_leader = member.and_then(|it| it.answers);
-        let resilience = self.view.map(|it| it.resilience);
-        let is_up = resilience.is_some_and(|it| it.up.iter().any(|up| up == name));
-        let is_down = resilience.is_some_and(|it| it.down.iter().any(|down| down == name));
+        let resilience = self.view.resilience;
+        let is_up = resilience.up.iter().any(|up| up == name);
+        let is_down = resilience.down.iter().any(|down| down == name);
         // The leader's heartbeats are more recent than the report. A server without a majority may itself be the one that is cut off.
         match answers_leader {
             Some(true) => Liveness::Up,
@@ -164,8 +158,7 @@ impl<'a> Quorum<'a> {
 
     /// The report on what the cluster can lose, which means something only while it takes writes.
     pub fn resilience(&self) -> Option<&'a Resilience> {
-        let view = self.view.filter(|_| self.majority == Majority::Confirmed)?;
-        Some(view.resilience)
+        (self.majority == Majority::Confirmed).then_some(self.view.resilience)
     }
 
     /// The voters that a fault has made indispensable. Empty for a cluster that is too small to lose any.
@@ -177,28 +170,25 @@ impl<'a> Quorum<'a> {
     }
 }
 
-/// A server lacks the reports of the peers that it does not hear, so another may know more than the leader. A release before 0.6
-/// counts voters that store nothing, so its view comes last.
-fn best_view<'a>(statuses: &[&'a Status], source: &Status) -> Option<View<'a>> {
+/// A server lacks the reports of the peers that it does not hear, so another may know more than the leader.
+fn best_view<'a>(statuses: &[&'a Status], source: &'a Status) -> View<'a> {
     let is_in_step = |status: &Status| {
         !has_lost_majority(source) && !status.majority_lost && status.term == source.term
     };
     let candidates = statuses.iter().copied();
     let candidates = candidates.filter(|it| it.name == source.name || is_in_step(it));
-    let views = candidates.filter_map(|status| {
-        Some(View {
-            server: &status.name,
-            resilience: status.resilience.as_ref()?,
-        })
-    });
-    views.min_by_key(|it| {
-        let resilience = it.resilience;
-        let is_second_hand = it.server != source.name;
+    let best = candidates.min_by_key(|it| {
+        let is_second_hand = it.name != source.name;
         (
-            resilience.not_counted.is_none(),
-            resilience.unknown.len(),
+            it.resilience.unknown.len(),
             is_second_hand,
-            resilience.down.len(),
+            it.resilience.down.len(),
         )
-    })
+    });
+
+    let best = best.unwrap_or(source);
+    View {
+        server: &best.name,
+        resilience: &best.resilience,
+    }
 }

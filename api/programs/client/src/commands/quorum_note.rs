@@ -14,7 +14,8 @@ Start the missing servers, or repair the network between them. If a majority is 
 'reckon server --inspect --data-dir DIR' on each.
 Then follow docs/operate/recovery.md, which is installed as /usr/share/doc/reckon/operate/recovery.md.";
 pub(super) const TROUBLESHOOTING: &str = "docs/operate/troubleshooting.md";
-pub const WHY_UNKNOWN: &str = "a server has just started or been elected, is out of reach or low on disk space, or runs a release before 0.5";
+pub const WHY_UNKNOWN: &str =
+    "a server has just started or been elected, or is out of reach or low on disk space";
 pub const LINK_REMEDY: &str =
     "check the firewalls and routes between them, and their logs for a rejected certificate";
 
@@ -50,7 +51,7 @@ pub fn would_stop(voters: &[String]) -> String {
 
 /// One clause for each running voter that would not store a new entry.
 pub fn not_counted(resilience: &Resilience) -> Vec<String> {
-    let voters = resilience.not_counted.iter().flatten();
+    let voters = resilience.not_counted.iter();
     let clauses = voters.map(|it| {
         format!(
             "{} does not count, because {}",
@@ -68,9 +69,7 @@ pub(super) fn notes(quorum: &Quorum) -> Vec<String> {
     if quorum.source.mirror.is_none() {
         notes.extend(quorum.resilience().map(losses));
     }
-    if let Some(view) = quorum.view {
-        notes.extend(links(quorum, view));
-    }
+    notes.extend(links(quorum, quorum.view));
     notes.extend(out_of_reach(quorum));
     notes
 }
@@ -180,7 +179,8 @@ mod tests {
             let answers = (letter != '-').then_some(letter == 'y');
             json!({"name": name, "voter": letter != 'l', "answers": answers})
         });
-        let mut status = json!({"name": name, "term": 2, "leader": "a", "version": "0.4.0", "members": Vec::from_iter(members)});
+        let mut status =
+            json!({"name": name, "term": 2, "leader": "a", "members": Vec::from_iter(members)});
         for (field, value) in fields.as_object().unwrap() {
             status[field] = value.clone();
         }
@@ -243,7 +243,7 @@ mod tests {
             ("a follower knows more than the leader",
              vec![server("a", "yyn", report("c|b|a|abc||a>c")), server("b", "---", report("ac|b||abc||a>c c>a")), server("c", "---", without_majority(report("a|b|c|abc||c>a")))],
              &["The cluster can lose a or c.", "The cluster cannot lose b:", "Broken links: a cannot reach c; c cannot reach a."]),
-            ("during an upgrade", vec![server("a", "yyy", json!({})), server("b", "---", report("a||bc|abc||")), server("c", "---", report("a||bc|abc||"))],
+            ("just after an election", vec![server("a", "yyy", report("||abc|abc||")), server("b", "---", report("a||bc|abc||")), server("c", "---", report("a||bc|abc||"))],
              &["The cluster can lose a.", "Whether the cluster can lose b or c is unknown"]),
             ("only a server that has lost the leader is in reach", vec![server("c", "---", without_majority(report("a|b|c|abc||c>a")))],
              &["Whether the cluster takes writes is unknown: c cannot", "Broken links: c cannot reach a.", "This command cannot reach a or b, but"]),
@@ -259,12 +259,12 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_does_not_count_is_named_even_under_an_earlier_leader() {
+    fn a_voter_that_does_not_count_is_named() {
         let mut with_reason = report("c|ab||abc||");
         with_reason["resilience"]["notCounted"] =
             json!([{"name": "c", "message": "its disk is full"}]);
         let statuses = [
-            server("a", "yyy", report("abc|||abc||")),
+            server("a", "yyy", with_reason.clone()),
             server("b", "---", with_reason.clone()),
             server("c", "---", with_reason),
         ];
@@ -273,32 +273,41 @@ mod tests {
             "The cluster cannot lose a or b:",
             "c does not count, because its disk is full.",
         ];
-        check("a leader of 0.5", &statuses, &lines);
+        check("a full disk", &statuses, &lines);
     }
 
     #[test]
-    fn earlier_releases_are_judged_by_what_they_report() {
+    fn the_majority_follows_from_the_statuses() {
         let plain = || json!({});
         let lost = || json!({"majorityLost": true});
         let no_leader = || json!({"leader": null});
-        let early = || json!({"version": null});
         #[rustfmt::skip]
-        let rows: [(&str, Vec<Status>, &[&str]); 12] = [
-            ("only the leader is in reach", vec![server("a", "yyy", plain())], &["This command cannot reach b or c, but"]),
-            ("only a follower is in reach", vec![server("b", "---", plain())], &[]),
-            ("a learner does not count", vec![server("a", "yl", plain())], &[]),
-            ("one of two voters is silent", vec![server("a", "yn", plain())], &[NO_MAJORITY, ADVICE[0], ADVICE[1]]),
-            ("a follower names a dead leader", vec![server("b", "---", lost())], &[NO_MAJORITY, "This is the view of b.", ADVICE[0], ADVICE[1]]),
-            ("two servers have no majority", vec![server("b", "---", lost()), server("c", "---", lost())], &[NO_MAJORITY, ADVICE[0], ADVICE[1]]),
-            ("one follower is cut off", vec![server("b", "---", plain()), server("c", "---", lost())], &[]),
-            ("an election", vec![server("b", "---", no_leader()), server("c", "---", no_leader())], &["No leader:"]),
-            ("a deposed leader", vec![server("a", "ynn", plain()), server("b", "---", json!({"term": 3, "leader": "c"}))], &[]),
-            ("another history has a higher term", vec![server("a", "yyn", plain()), server("b", "---", plain()), server("c", "---", json!({"term": 9, "leader": null}))], &[]),
-            ("a lone follower of 0.2", vec![server("b", "---", early())], &["Whether the cluster takes writes is unknown"]),
-            ("two followers of 0.2", vec![server("b", "---", early()), server("c", "---", early())], &[]),
+        let rows = [
+            ("only the leader is in reach", vec![server("a", "yyy", plain())], Majority::Confirmed),
+            ("only a follower is in reach", vec![server("b", "---", plain())], Majority::Confirmed),
+            ("a learner does not count", vec![server("a", "yl", plain())], Majority::Confirmed),
+            ("one of two voters is silent", vec![server("a", "yn", plain())], Majority::Lost),
+            ("a follower names a dead leader", vec![server("b", "---", lost())], Majority::Lost),
+            ("two servers have no majority", vec![server("b", "---", lost()), server("c", "---", lost())], Majority::Lost),
+            ("one follower is cut off", vec![server("b", "---", plain()), server("c", "---", lost())], Majority::Confirmed),
+            ("an election", vec![server("b", "---", no_leader()), server("c", "---", no_leader())], Majority::Electing),
+            ("a deposed leader", vec![server("a", "ynn", plain()), server("b", "---", json!({"term": 3, "leader": "c"}))], Majority::Confirmed),
+            ("another history has a higher term", vec![server("a", "yyn", plain()), server("b", "---", plain()), server("c", "---", json!({"term": 9, "leader": null}))], Majority::Confirmed),
         ];
         for (case, statuses, expected) in rows {
-            check(case, &statuses, expected);
+            assert_eq!(
+                Quorum::of(statuses.iter()).unwrap().majority,
+                expected,
+                "{case}"
+            );
         }
+
+        check(
+            "an election",
+            &[server("b", "---", no_leader())],
+            &["No leader:"],
+        );
+        let both = [server("b", "---", lost()), server("c", "---", lost())];
+        check("no majority", &both, &[NO_MAJORITY, ADVICE[0], ADVICE[1]]);
     }
 }

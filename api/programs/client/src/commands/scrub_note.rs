@@ -2,9 +2,9 @@
 
 use protocol::{ScrubStatus, Status};
 
-/// `None` if no server reports a check, as before 0.3.
+/// `None` if no server gave its status.
 pub(super) fn note<'a>(statuses: impl Iterator<Item = &'a Status>) -> Option<String> {
-    let lines = statuses.filter_map(|it| Some(line(&it.name, it.scrub.as_ref()?)));
+    let lines = statuses.map(|it| line(&it.name, &it.scrub));
     let lines = Vec::from_iter(lines);
     (!lines.is_empty()).then(|| format!("Background check of stored data:\n{}", lines.join("\n")))
 }
@@ -38,9 +38,8 @@ mod tests {
             json!({"name": "a", "scrub": {"lastPass": "2027-01-15T08:00:00Z", "lastPassBytes": 3 << 20}}),
             json!({"name": "b", "scrub": {"running": true, "checkedBytes": 1 << 19}}),
             json!({"name": "c", "scrub": {"running": true, "damage": "x", "rebuilding": true}}),
-            json!({"name": "released"}),
         ];
-        let statuses: [Status; 4] = statuses.map(|it| serde_json::from_value(it).unwrap());
+        let statuses: [Status; 3] = statuses.map(|it| serde_json::from_value(it).unwrap());
         let expected = "Background check of stored data:
   a: last complete pass at 2027-01-15T08:00:00Z (3.0 MiB)
   b: no complete pass yet; 0.5 MiB into the current pass

@@ -77,11 +77,6 @@ pub struct Search<'a> {
     filters: String,
 }
 
-/// The server is of a release that cannot search history.
-#[derive(Debug, thiserror::Error)]
-#[error("this server cannot search history; upgrade it, or name one object and use no filter")]
-pub struct Unsupported;
-
 impl Args {
     /// Whether anything but the scope is restricted.
     pub fn has_filter(&self) -> bool {
@@ -103,6 +98,8 @@ impl Args {
         client: &'a Client,
         default_namespace: Option<&str>,
     ) -> Result<Search<'a>> {
+        client.require_supported_release().await?;
+
         let given = self.namespace.as_deref().filter(|name| !name.is_empty());
         let mut search = Search::new(client);
         let word = match &self.object {
@@ -157,11 +154,9 @@ impl Args {
             search.set("access", "true");
         }
         if let Some(credential) = &self.credential {
-            search.require("credential", "JTI=0").await?;
             search.set("credential", credential);
         }
         if let Some(commit) = &self.commit {
-            search.require("commit", "0000").await?;
             search.set("commit", commit);
         }
         for (name, moment) in [("since", &self.since), ("until", &self.until)] {
@@ -186,7 +181,7 @@ impl Args {
             escape(&self.verb.join(",")),
             if self.access { "&access=true" } else { "" }
         );
-        match search.client.read_optional::<ChangePage>(&probe).await {
+        match search.client.read::<ChangePage>(&probe).await {
             Ok(_) => search.namespace = None,
             Err(RequestError::Rejected { code, .. }) if code == StatusCode::FORBIDDEN => {
                 search.unseen.push(Unseen {
@@ -212,33 +207,6 @@ impl<'a> Search<'a> {
             range: String::new(),
             filters: String::new(),
         }
-    }
-
-    /// Sets a flag, unless the server's release would refuse it.
-    pub async fn set_if_known(&mut self, flag: &str) {
-        let probe = format!(
-            "/reckon/v1/changes?{flag}=true&continue=1-0{}",
-            self.filters
-        );
-        if self.client.read::<ChangePage>(&probe).await.is_ok() {
-            self.set(flag, "true");
-        }
-    }
-
-    /// A server before 0.6 refuses the parameter. The probe's value is valid and its range is empty, so no other server refuses it.
-    async fn require(&self, name: &str, value: &str) -> Result<()> {
-        let namespace = escape(self.namespace.as_deref().unwrap_or_default());
-        let probe = format!(
-            "/reckon/v1/changes?{name}={}&continue=1-0&namespace={namespace}",
-            escape(value)
-        );
-        if let Err(RequestError::Rejected { code, .. }) =
-            self.client.read::<ChangePage>(&probe).await
-            && code == StatusCode::BAD_REQUEST
-        {
-            bail!("this server cannot search by {name}; upgrade it to 0.6 or later");
-        }
-        Ok(())
     }
 
     /// The time of the first retained change at or after a revision. None if the caller cannot read one.
@@ -274,6 +242,6 @@ impl<'a> Search<'a> {
             self.filters,
             self.range
         );
-        Ok(self.client.read_optional(&path).await?.ok_or(Unsupported)?)
+        Ok(self.client.read(&path).await?)
     }
 }

@@ -26,7 +26,7 @@ Examples:
   reckon status --kubeconfig /srv/reckon/admin.kubeconfig
 
 Queries every member, including those that the kubeconfig does not list. The exit code is non-zero if no server responds. Servers at \
-the same revision must have the same digest. The version and commit of a server before 0.3 are unknown.")]
+the same revision must have the same digest.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,
@@ -38,7 +38,7 @@ struct Summary {
     leader: Option<String>,
     term: Option<u64>,
     majority: bool,
-    /// Absent without a majority, and if the servers are of releases before 0.5.
+    /// Absent without a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     resilience: Option<Resilience>,
     /// The members that answer this command or are out of its reach, and do not answer the leader.
@@ -82,13 +82,11 @@ impl Report {
     }
 }
 
-/// The summary lists the members itself. An unknown version or commit is null.
+/// The summary lists the members itself.
 fn without_members<S: Serializer>(status: &Received<Status>, to: S) -> Result<S::Ok, S::Error> {
     let mut json = json!(status);
     if let Some(fields) = json.as_object_mut() {
         fields.shift_remove("members");
-        fields.insert("version".into(), json!(status.build.version));
-        fields.insert("commit".into(), json!(status.build.commit));
     }
     json.serialize(to)
 }
@@ -164,15 +162,10 @@ fn recovery(members: &[Report], leader: Option<&str>) -> Option<RecoveryStatus> 
 
 /// The verdict, and each warning once with the servers that have it.
 fn recovery_notes(recovery: &RecoveryStatus) -> Vec<String> {
-    let mut verdict = match (&recovery.up_to, recovery.revision) {
-        (Some(time), Some(revision)) => match &recovery.proof {
-            Some(proof) => {
-                format!("The cluster is recoverable up to {time} (revision {revision}).\n{proof}.")
-            }
-            None => format!(
-                "History is archived up to {time} (revision {revision}), but a leader before 0.4 does not read it back; run 'reckon backup verify'."
-            ),
-        },
+    let mut verdict = match (&recovery.up_to, recovery.revision, &recovery.proof) {
+        (Some(time), Some(revision), Some(proof)) => {
+            format!("The cluster is recoverable up to {time} (revision {revision}).\n{proof}.")
+        }
         _ => format!(
             "The cluster is not recoverable: {}.",
             output::cell(&recovery.reason)
@@ -244,8 +237,8 @@ fn text(summary: &Summary) -> String {
             "Holds that keep history from being pruned: {holds}. See 'reckon hold list'."
         ));
     }
-    if let Some(secrets) = furthest.and_then(|status| status.secrets.as_ref()) {
-        note(&super::encryption::summary(secrets));
+    if let Some(status) = furthest {
+        note(&super::encryption::summary(&status.secrets));
     }
     if let Some(scrub) = super::scrub_note::note(summary.members.iter().filter_map(Report::status))
     {
@@ -290,7 +283,7 @@ fn source_note(summary: &Summary) -> Option<String> {
         .iter()
         .find_map(|it| it.status()?.mirror.as_ref())?;
     let mut authors = mirror_note::authors(mirror);
-    if authors.is_empty() && mirror.audit.is_some() {
+    if authors.is_empty() {
         authors.push(
             "No audit record or admission review has arrived, so changes have no user.".to_owned(),
         );
@@ -310,7 +303,7 @@ fn source_note(summary: &Summary) -> Option<String> {
 fn upgrade_note(summary: &Summary) -> Option<String> {
     let statuses = summary.members.iter().filter_map(Report::status);
     let level = statuses.clone().map(|it| it.level).max()?;
-    let supported = statuses.clone().filter_map(|it| it.supported_level).max()?;
+    let supported = statuses.clone().map(|it| it.supported_level).max()?;
     let versions = BTreeSet::from_iter(statuses.map(|it| &it.build.version));
     let cause = if versions.len() > 1 {
         "the servers run different versions".to_owned()
@@ -391,18 +384,18 @@ mod tests {
     #[test]
     fn versions_follow_the_released_columns() {
         let status = summary(vec![
-            json!({"name": "a", "digest": "d", "version": "0.3.0", "commit": "0123456789abcdef"}),
-            json!({"name": "b", "digest": "d", "members": []}),
+            json!({"name": "a", "digest": "d", "version": "0.7.0", "commit": "0123456789abcdef"}),
+            json!({"name": "b", "digest": "d", "members": [], "version": "0.6.0", "commit": "unknown"}),
             json!({"name": "c", "error": "refused"}),
         ]);
         let rows = status.members.iter().map(|it| row(it, None).join(" "));
         let expected = [
-            "a follower 0 0 0 d 0.3.0 0123456789ab",
-            "b follower 0 0 0 d unknown unknown",
+            "a follower 0 0 0 d 0.7.0 0123456789ab",
+            "b follower 0 0 0 d 0.6.0 unknown",
             "c unreachable - - - - - -",
         ];
         assert_eq!(Vec::from_iter(rows), expected);
-        let released = json!({"name": "b", "digest": "d", "version": null, "commit": null});
+        let released = json!({"name": "b", "digest": "d", "version": "0.6.0", "commit": "unknown"});
         assert_eq!(json!(status)["members"][1], released);
     }
 
@@ -411,7 +404,7 @@ mod tests {
         let down = |name| json!({"name": name, "error": "refused"});
         let up = |name, leader: Option<&str>, is_lost| {
             let members = ["a", "b", "c"].map(|name| json!({"name": name, "voter": true}));
-            json!({"name": name, "leader": leader, "majorityLost": is_lost, "members": members, "version": "0.4.0"})
+            json!({"name": name, "leader": leader, "majorityLost": is_lost, "members": members})
         };
         // The servers, the field `majority`, and whether the text points to a recovery.
         #[rustfmt::skip]

@@ -48,7 +48,7 @@ pub fn print(unseen: &[Unseen]) {
         .for_each(|it| output::eprint_line(&output::escape(it)));
 }
 
-/// Ends an answer, on standard error. A server before 0.6 states no coverage.
+/// Ends an answer, on standard error.
 pub fn print_with_coverage(coverage: Option<&Coverage>, unseen: &[Unseen]) {
     output::eprint_line(&format!("{}.", searched(coverage)));
     print(unseen);
@@ -61,8 +61,7 @@ pub fn print_with_scope(scope: &Scope, coverage: Option<&Coverage>, unseen: &[Un
 }
 
 fn searched(coverage: Option<&Coverage>) -> String {
-    let unknown = "unknown, because the server is older than 0.6";
-    let text = coverage.map_or(unknown, |coverage| &coverage.text);
+    let text = coverage.map_or("unknown", |coverage| &coverage.text);
     format!("Searched: {}", output::escape(text))
 }
 

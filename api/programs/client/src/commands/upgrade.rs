@@ -5,15 +5,15 @@ mod progress;
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use http::{Method, StatusCode};
-use protocol::{FinishedUpgrade, Received, UpgradeServer, UpgradeStatus};
+use http::Method;
+use protocol::{FinishedUpgrade, Received, UpgradeStatus};
 
 use super::quorum::Quorum;
 use crate::connection::Connection;
 use crate::output;
 use crate::rest::members::{self, Member};
 use crate::rest::{Client, RequestError};
-use progress::{Agent, Progress, RELEASE_0_1, RELEASE_0_2};
+use progress::{Agent, Progress};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -29,7 +29,7 @@ Examples:
   reckon upgrade status
   reckon upgrade status -o json
 
-Works before, during and after an upgrade, also with servers of earlier releases. The exit code is non-zero if no server responds.")]
+Works before, during and after an upgrade. The exit code is non-zero if no server responds.")]
     Status(Connection),
     /// Raise the format level that --manual-upgrade holds. After this, no server can be rolled back
     #[command(after_help = "\
@@ -54,17 +54,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 
 async fn finish(connection: &Connection) -> Result<()> {
     let client = connection.client()?;
-    let answer = client.ask(Method::POST, "/reckon/v1/upgrade/finish").await;
-    let finished: Received<FinishedUpgrade> = match answer {
-        // A mirror refuses the request with such a code too.
-        Err(RequestError::Rejected {
-            code: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
-            ..
-        }) if has_early_server(&client).await => bail!(
-            "cannot finish the upgrade: a server runs a release before 0.3; see 'reckon upgrade status'"
-        ),
-        answer => answer?,
-    };
+    let finished: Received<FinishedUpgrade> = client
+        .ask(Method::POST, "/reckon/v1/upgrade/finish")
+        .await?;
     let (from, to) = (finished.previous_level, finished.level);
     output::print(connection.output, &finished, || match finished.revision {
         Some(revision) => format!(
@@ -82,12 +74,6 @@ async fn finish(connection: &Connection) -> Result<()> {
         ));
     }
     Ok(())
-}
-
-async fn has_early_server(client: &Client) -> bool {
-    let members = members::discover(client).await.unwrap_or_default();
-    let mut statuses = members.iter().filter_map(|it| it.status.as_ref().ok());
-    statuses.any(|status| status.supported_level.is_none())
 }
 
 async fn progress(client: &Client) -> Result<Progress> {
@@ -114,47 +100,18 @@ async fn servers(members: &[Member]) -> Result<UpgradeStatus> {
         let status = member.status.as_ref().ok()?;
         Some((&member.server, status))
     });
-    let answered = Vec::from_iter(answered);
-    let Some(level) = answered.iter().map(|(_, status)| status.level).max() else {
+    let level = answered.clone().map(|(_, status)| status.level).max();
+    let newest = answered.max_by_key(|(_, status)| status.applied);
+    let Some((level, (server, _))) = level.zip(newest) else {
         let failures = members.iter().filter_map(|it| it.status.as_ref().err());
         let failures = Vec::from_iter(failures.map(ToString::to_string));
         bail!("no server gave its status: {}", failures.join("; "));
     };
-    let upgraded = answered.iter().filter(|it| it.1.supported_level.is_some());
-    if let Some((server, _)) = upgraded.max_by_key(|(_, status)| status.applied) {
-        let status: UpgradeStatus = server.read("/reckon/v1/upgrade").await?;
-        return Ok(UpgradeStatus {
-            level: level.max(status.level),
-            ..status
-        });
-    }
-    // The kubeconfig may name former members.
-    let newest = answered.iter().max_by_key(|(_, status)| status.applied);
-    let current = newest.map_or(&[][..], |(_, status)| &status.members[..]);
-    let is_current =
-        |it: &&Member| current.is_empty() || current.iter().any(|peer| peer.name == it.server.name);
+    let status: UpgradeStatus = server.read("/reckon/v1/upgrade").await?;
     Ok(UpgradeStatus {
-        level,
-        held: false,
-        servers: members
-            .iter()
-            .filter(is_current)
-            .map(early_server)
-            .collect(),
+        level: level.max(status.level),
+        ..status
     })
-}
-
-/// A server before 0.3 reports neither its version nor its highest level. Only 0.2 reports the encryption of Secrets.
-fn early_server(member: &Member) -> UpgradeServer {
-    let status = member.status.as_ref().ok();
-    UpgradeServer {
-        name: member.server.name.clone(),
-        supported_level: status.map(|status| match status.secrets {
-            Some(_) => RELEASE_0_2.1,
-            None => RELEASE_0_1.1,
-        }),
-        ..UpgradeServer::default()
-    }
 }
 
 async fn agents(client: &Client) -> Result<Vec<Agent>, RequestError> {

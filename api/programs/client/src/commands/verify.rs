@@ -121,7 +121,6 @@ async fn verify_with(
         .and_then(checkpoint::Trusted::start_query)
         .unwrap_or_default();
     let (mut found, mut checkpoint) = (verify(server, &query).await?, None);
-    // A server of an earlier release ignores the query, and is verified in full.
     if let Some(trusted) = trusted.filter(|_| found.ok && found.after.is_none()) {
         let report = trusted.against_server(server).await?;
         found.ok = report.ok;

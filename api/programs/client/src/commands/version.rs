@@ -108,12 +108,7 @@ async fn server(connection: &Connection) -> Result<Program> {
         .with_context(|| format!("the server is Kubernetes {}, not Reckon", info.git_version))?;
     Ok(Program {
         version: version.to_owned(),
-        // Releases 0.1 and 0.2 report none.
-        commit: if info.git_commit.is_empty() {
-            "unknown".to_owned()
-        } else {
-            info.git_commit
-        },
+        commit: info.git_commit,
         modified: info.git_tree_state == "dirty",
     })
 }

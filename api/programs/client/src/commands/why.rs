@@ -8,7 +8,7 @@ mod state;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use protocol::{
     ActorKind, Chain, ChangeType, Diagnosis, Faults, HealthState, ObjectState, Received,
 };
@@ -69,6 +69,7 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let source = args.source.client()?;
+    client.require_supported_release().await?;
     let at = match &args.at {
         Some(at) => format!(
             "&at={}",
@@ -78,8 +79,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     };
     let faults = async |namespace: &str| {
         let path = format!("/reckon/v1/faults?namespace={}{at}", escape(namespace));
-        let mut faults = client.read_optional::<Received<Faults>>(&path).await?;
-        if let Some((source, faults)) = source.as_ref().zip(faults.as_mut()) {
+        let mut faults: Received<Faults> = client.read(&path).await?;
+        if let Some(source) = &source {
             for group in &mut faults.groups {
                 source_logs::add(source, &mut group.diagnosis).await;
             }
@@ -93,9 +94,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .or(client.namespace.as_deref())
             .unwrap_or("default");
         let namespace = if args.all_namespaces { "" } else { namespace };
-        let faults = faults(namespace)
-            .await?
-            .context("this server cannot list faults; upgrade it, or name an object")?;
+        let faults = faults(namespace).await?;
         let scope = Scope::of_namespace(namespace);
         output::print(args.connection.output, &scope.label(&faults), || {
             diagnosis::faults(&faults, Some(&scope))
@@ -113,9 +112,6 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         ),
     });
     let mut answer: Received<Chain> = client.read(&(path + &at)).await?;
-    if args.at.is_some() && answer.at.is_none() {
-        bail!("this server cannot explain the past; upgrade it");
-    }
     if !args.show_secrets {
         answer = super::secret_mask::masked(&answer)?;
     }
@@ -132,7 +128,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     {
         let inside = Scope::of_namespace(&target.name);
         let faults = faults(&target.name).await?;
-        contents.extend(faults.map(|it| diagnosis::faults(&it, Some(&inside))));
+        contents = diagnosis::faults(&faults, Some(&inside));
     }
     let scope = Scope::of_object(&target);
     output::print(args.connection.output, &scope.label(&answer), || {

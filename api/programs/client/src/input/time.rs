@@ -4,7 +4,7 @@
 
 use anyhow::{Result, bail};
 use chrono::{DateTime, FixedOffset, Local, SecondsFormat, TimeZone, Utc};
-use protocol::{EventPage, Revision};
+use protocol::Revision;
 
 use crate::output;
 use crate::rest::Client;
@@ -73,12 +73,8 @@ async fn unix_time(number: u64, client: Option<&Client>) -> Result<Option<DateTi
 }
 
 async fn current_revision(client: &Client) -> Result<u64> {
-    if let Some(Revision { revision, .. }) = client.read_optional("/reckon/v1/revision").await? {
-        return Ok(revision);
-    }
-    // Servers of 0.1 lack that route.
-    let events: EventPage = client.read("/reckon/v1/events?limit=1").await?;
-    Ok(events.revision)
+    let newest: Revision = client.read("/reckon/v1/revision").await?;
+    Ok(newest.revision)
 }
 
 /// With as much of a fraction as the log's clock has: milliseconds.

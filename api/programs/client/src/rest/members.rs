@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::future::join_all;
 use protocol::{Peer, Received, Status};
 
-use super::{Client, RequestError, Server};
+use super::{Client, RequestError, Server, release};
 
 /// A server that hangs is reported sooner than a write would give up on it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,7 +18,7 @@ pub struct Member {
     pub in_kubeconfig: bool,
 }
 
-/// Each server once, the kubeconfig's first.
+/// Each server once, the kubeconfig's first. Fails if one of them runs an unsupported release.
 pub async fn discover(client: &Client) -> Result<Vec<Member>> {
     let listed = client.servers().iter().cloned();
     let mut found: Vec<Member> = Vec::new();
@@ -48,6 +48,11 @@ pub async fn discover(client: &Client) -> Result<Vec<Member>> {
         }
     }
     found.extend(join_all(missing).await);
+
+    let statuses = found.iter().filter_map(|it| it.status.as_ref().ok());
+    for status in statuses.filter(|it| !it.name.is_empty()) {
+        release::check(&status.name, status.build.version.as_deref())?;
+    }
     Ok(found)
 }
 

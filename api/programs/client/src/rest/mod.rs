@@ -8,6 +8,7 @@ mod identity;
 mod lines;
 pub mod members;
 mod not_reckon;
+mod release;
 mod server;
 pub mod transport;
 mod warnings;
@@ -144,8 +145,8 @@ impl Client {
         self.with_failover(RequestKind::Idempotent, |server| {
             async move {
                 match server.get("/reckon/v1/revision").await {
-                    // Release 0.1 lacks the route, but a read of its events is linearizable too.
-                    Err(error) if matches!(error.code(), Some(403 | 404)) => {
+                    // The caller may have only the right to take backups. A read of the events is linearizable too.
+                    Err(error) if error.code() == Some(403) => {
                         let known: Status = server.read("/reckon/v1/status").await?;
                         let after = known.revision;
                         let events = format!("/reckon/v1/backup/events?format=2&after={after}");

@@ -34,9 +34,10 @@ export function useBands(range: Range) {
   const search = { namespace: useParams().ns, from: since, to: isLive ? "" : until };
   return useInfiniteQuery({
     queryKey: ["health", search],
-    queryFn: ({ signal, pageParam }) => json<HealthPage>(withQuery("/reckon/v1/health", { ...search, ...pageParam }), { signal }),
-    initialPageParam: { skip: 0, continue: "" },
-    getNextPageParam: (page) => (page.next ? { skip: page.next, continue: page.continue ?? "" } : undefined),
+    queryFn: ({ signal, pageParam }) =>
+      json<HealthPage>(withQuery("/reckon/v1/health", { ...search, continue: pageParam }), { signal }),
+    initialPageParam: "",
+    getNextPageParam: (page) => page.continue,
     enabled: range.isKnown,
     ...caching(isLive),
   });

@@ -61,12 +61,7 @@ export function useListAt(path: string, query: Query = {}) {
 }
 
 export const changePage = (query: Query, signal?: AbortSignal): Promise<ChangePage> =>
-  json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal }).catch((error): Promise<ChangePage> => {
-    // `reckon console` may talk to an earlier release.
-    if (query.happened && codeOf(error) === 400) return changePage({ ...query, happened: false }, signal);
-    if (query.summarize && codeOf(error) === 400) return changePage({ ...query, summarize: false }, signal);
-    throw error;
-  });
+  json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal });
 
 /** Reads pages until it has `limit` changes, because a page may be empty and still have a token. */
 export async function searchChanges(query: Query, limit: number, signal?: AbortSignal): Promise<ChangePage> {

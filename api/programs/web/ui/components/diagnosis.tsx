@@ -24,7 +24,7 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
             <Report {...of} />
           ) : (
             <p>
-              <Badge {...(of.state === "asAsked" || !of.state ? { text: "No symptom", tone: "good" } : stateBadge(of.state))} />{" "}
+              <Badge {...(of.state === "asAsked" ? { text: "No symptom", tone: "good" } : stateBadge(of.state))} />{" "}
               {lastOutage?.to &&
                 `It was last ${lastOutage.health} at ${when(lastOutage.from)}, for ${duration(Date.parse(lastOutage.to.time) - Date.parse(lastOutage.from.time))}.`}
             </p>

@@ -17,7 +17,7 @@ interface TextProps {
   clears?: string[];
 }
 
-/** The server has the one parser of moments. An earlier release gives no `parsed`, and reads only revisions and RFC 3339. */
+/** The server has the one parser of moments. */
 async function parseMoment(text: string): Promise<string> {
   const { parsed } = await json<Revision>(withQuery("/reckon/v1/revision", { parse: text }));
   return parsed ?? text;

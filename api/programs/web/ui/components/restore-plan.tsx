@@ -31,7 +31,6 @@ function Steps({ request, subject }: Props) {
   const [answers, setAnswers] = useState<Partial<RestoreRequest>>({});
   const body = { ...request, ...answers, undo: request.undo && { ...request.undo, skipConflicts } };
   const conflicts = (report: Report) => report.conflicts?.length ?? 0;
-  const isBlocked = (report: Report) => report.stopped ?? (conflicts(report) > 0 && !skipConflicts);
   const obstacle = (report: Report) => (conflicts(report) > 0 ? "conflicts with later changes" : "would do harm");
   const plan = useQuery({
     queryKey: ["dry run", body],
@@ -42,14 +41,14 @@ function Steps({ request, subject }: Props) {
   const run = useMutation({
     mutationFn: async (preview: Report) => {
       const report = await restore({ ...body, before: undefined, at: String(preview.at) });
-      if (isBlocked(report) && report.revisions.length === 0)
+      if (report.stopped && report.revisions.length === 0)
         throw new Error("There is a new conflict or new harm, so nothing was changed.");
       return report;
     },
     onError: () => plan.refetch(),
   });
-  const answer = ({ keepUsers, revertUsers, replaceClaims, exclude, keep, revert, restart }: RestoreRequest) => {
-    setAnswers({ keepUsers, revertUsers, replaceClaims, exclude, keep, revert, restart });
+  const answer = ({ keepUsers, revertUsers, exclude, keep, revert, restart }: RestoreRequest) => {
+    setAnswers({ keepUsers, revertUsers, exclude, keep, revert, restart });
     run.reset();
   };
   if (run.data)
@@ -62,7 +61,7 @@ function Steps({ request, subject }: Props) {
   const ask = async () => {
     // The cluster may have changed while the user read the dry run.
     const fresh = await plan.refetch();
-    if (fresh.isSuccess && !isBlocked(fresh.data)) dialog.current?.showModal();
+    if (fresh.isSuccess && !fresh.data.stopped) dialog.current?.showModal();
   };
   return (
     <Loaded query={plan} what="the dry run">
@@ -74,7 +73,7 @@ function Steps({ request, subject }: Props) {
           <div className="card row">
             <p>
               <strong>Dry run:</strong> {doing.toLowerCase()} {subject}{" "}
-              {isBlocked(report) ? obstacle(report) : `would ${effect(report)}`}.
+              {report.stopped ? obstacle(report) : `would ${effect(report)}`}.
             </p>
             {(conflicts(report) > 0 || skipConflicts) && (
               <label className="check">
@@ -87,7 +86,7 @@ function Steps({ request, subject }: Props) {
                 A mirror changes nothing. <code>reckon {verb.toLowerCase()}</code> prints the manifests for its source.
               </p>
             ) : (
-              <button type="button" className="primary" disabled={report.items.length === 0 || isBlocked(report)} onClick={ask}>
+              <button type="button" className="primary" disabled={report.items.length === 0 || report.stopped} onClick={ask}>
                 {verb}…
               </button>
             )}

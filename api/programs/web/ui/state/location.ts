@@ -35,13 +35,6 @@ export function href(view: string, query: Query, current: Params): string {
   return withQuery(ROOT + view, { ...shared, ...query });
 }
 
-/** The view `health` of earlier releases is part of the timeline, where `resource` is a filter. */
-export function upgradeOldLink() {
-  if (location.pathname !== `${ROOT}health`) return;
-  const { resource, ...others } = parse(location.search);
-  go(withQuery(`${ROOT}timeline`, { ...others, of: resource }), true);
-}
-
 export function go(url: string, replace = false) {
   if (replace) history.replaceState(null, "", url);
   else history.pushState(null, "", url);

@@ -140,8 +140,8 @@ pub fn status(view: &View, counts: AuthorCounts) -> Option<MirrorStatus> {
         namespaces: origin.scope.namespaces,
         excluded_namespaces: origin.scope.excluded_namespaces,
         unrecorded: origin.scope.unrecorded,
-        audit: Some(counts.audit),
-        admission: Some(counts.admission),
+        audit: counts.audit,
+        admission: counts.admission,
     })
 }
 

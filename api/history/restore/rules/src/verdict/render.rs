@@ -51,7 +51,6 @@ pub(crate) fn result(
     let not_back = not_back.chain(notes.of(&[Class::Lost, Class::Difference]));
 
     let unchecked = Vec::from_iter(verdicts.unchecked_notes());
-    // A client before 0.6 shows only the warnings.
     let warnings = notes.of(&[Class::Notice, Class::Warning, Class::Kept, Class::Lost]);
     let warnings = warnings.chain(&unchecked);
     let conflicts = notes.iter();
@@ -74,8 +73,8 @@ pub(crate) fn result(
     });
 
     RestoreResult {
-        exit_code: Some(has_failed.into()),
-        stopped: Some(is_stopped),
+        exit_code: has_failed.into(),
+        stopped: is_stopped,
         not_back: lists.shown(not_back),
         kept: lists.of(&[
             Class::Chosen,

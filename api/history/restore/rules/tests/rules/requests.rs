@@ -111,7 +111,7 @@ impl Cluster {
             let afterwards = entry.afterwards.iter();
             lines.extend(afterwards.map(|it| format!("afterwards: {}", it.command)));
         }
-        lines.push(format!("exit {}", result.exit_code.unwrap()));
+        lines.push(format!("exit {}", result.exit_code));
         lines.iter().map(|it| short(it)).collect()
     }
 

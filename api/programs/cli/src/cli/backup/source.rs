@@ -78,14 +78,7 @@ impl Source for ApiSource<'_> {
 
     async fn bundles_after(&self, after: u64) -> Result<Option<BundleSet>, ArchiveError> {
         let path = format!("/reckon/v1/backup/recovery?after={after}");
-        let answer = match self.client.bytes(&path).await {
-            // A release without this route, which forbids unknown routes to all but administrators.
-            Err(RequestError::Rejected {
-                code: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN,
-                ..
-            }) => return Ok(None),
-            answer => answer.map_err(failed)?,
-        };
+        let answer = self.client.bytes(&path).await.map_err(failed)?;
         let set = file(answer)
             .map(|file| eventstore::decode(&file))
             .transpose();
@@ -96,12 +89,7 @@ impl Source for ApiSource<'_> {
 
     async fn keyring_after(&self, after: u64) -> Result<Option<Bytes>, ArchiveError> {
         let path = format!("/reckon/v1/backup/keys?after={after}");
-        match self.client.bytes(&path).await {
-            Ok(answer) => Ok(file(answer)),
-            // A server of a release without encryption.
-            Err(RequestError::Rejected { code, .. }) if code == StatusCode::NOT_FOUND => Ok(None),
-            Err(failure) => Err(failed(failure)),
-        }
+        Ok(file(self.client.bytes(&path).await.map_err(failed)?))
     }
 }
 

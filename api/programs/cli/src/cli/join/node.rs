@@ -143,7 +143,7 @@ fn follow_authority(path: &Path, theirs: &str) -> Result<()> {
 pub struct Servers {
     /// Not empty.
     pub voters: Vec<String>,
-    /// The CA bundle. Empty from a server of an earlier release.
+    /// The CA bundle.
     authority: String,
 }
 

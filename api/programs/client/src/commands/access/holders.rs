@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use protocol::{Holders, Holding, LogEvent, Received};
 
 use crate::commands::event_text::key;
@@ -113,13 +113,7 @@ pub async fn run(client: &Client, args: &super::Args) -> Result<ExitCode> {
         .iter()
         .filter_map(|(name, value)| Some(format!("{name}={}", escape(value.as_ref()?))));
     let path = format!("/reckon/v1/holders?{}", Vec::from_iter(pairs).join("&"));
-    let Some(holders) = client.read_optional::<Received<Holders>>(&path).await? else {
-        bail!("this server cannot list the holders of a right; upgrade it, or name a user")
-    };
-    // An older server takes the list for one verb, and finds only the rules with a wildcard.
-    if holders.coverage.is_none() && own.can.as_ref().is_some_and(|it| it.verbs.len() > 1) {
-        bail!("this server takes only one verb in --can; upgrade it to 0.6 or later")
-    }
+    let holders: Received<Holders> = client.read(&path).await?;
 
     let rows = holders.items.iter().map(row);
     match args.csv {
@@ -130,7 +124,7 @@ pub async fn run(client: &Client, args: &super::Args) -> Result<ExitCode> {
         output::eprint_line(&format!("warning: {}", output::escape(warning)));
     }
     output::eprint_line(GROUPS_NOTE);
-    unseen::print_with_coverage(holders.coverage.as_ref(), &holders.unseen);
+    unseen::print_with_coverage(Some(&holders.coverage), &holders.unseen);
     Ok(ExitCode::SUCCESS)
 }
 

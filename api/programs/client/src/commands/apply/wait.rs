@@ -171,9 +171,6 @@ fn report_evidence(outcome: &Outcome, watched: &[Watched]) {
         "Not judged, because they still run",
         &Vec::from_iter(&outcome.left_out),
     );
-    if !outcome.faults.detailed {
-        output::line("Not judged: connections, because the server is older than 0.6.");
-    }
 }
 
 fn list(label: &str, keys: &[&Key]) {

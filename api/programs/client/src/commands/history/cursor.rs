@@ -18,7 +18,7 @@ pub struct Cursor<'a> {
 struct Position {
     /// The continue token.
     next: String,
-    /// None for a server before 0.4.
+    /// None in a file that was written without the cluster's id.
     cluster: Option<uuid::Uuid>,
 }
 

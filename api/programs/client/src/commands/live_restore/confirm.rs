@@ -99,10 +99,6 @@ pub async fn answered(
                 request.revert_users.extend(question.user.clone());
                 request.revert.extend(question.object.clone());
                 request.revert.extend(question.keys.clone());
-                // A server of 0.4 names only the claim.
-                request
-                    .replace_claims
-                    .extend(question.claim.clone().filter(|_| question.object.is_none()));
             } else {
                 request.keep_users.extend(question.user.clone());
                 request

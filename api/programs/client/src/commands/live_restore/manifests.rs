@@ -1,16 +1,11 @@
 //! The result of a restore or an undo on a mirror: YAML for `kubectl apply` on standard output, and the other steps on standard error.
 
 use anyhow::{Result, ensure};
-use protocol::{Key, Manifests, RestoreRequest, RestoreResult, SourcePlan};
+use protocol::{Key, Manifests, RestoreResult, SourcePlan};
 
 use crate::output::{self, eprint_line, escape, shell_quote};
 
-pub fn print(
-    request: &RestoreRequest,
-    result: &RestoreResult,
-    manifests: &Manifests,
-    show_secrets: bool,
-) -> Result<()> {
+pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) -> Result<()> {
     let has_secrets = manifests
         .apply
         .iter()
@@ -47,16 +42,13 @@ pub fn print(
             shell_quote(&it.patch.to_string())
         )
     }));
-    steps.extend(manifests.source.iter().flat_map(warnings));
+    steps.extend(warnings(&manifests.source));
 
     for object in &manifests.apply {
         output::write(&format!("---\n{}", output::yaml(object)?))?;
     }
     steps.iter().for_each(|step| eprint_line(&escape(step)));
-    let notes = [
-        super::text::remarks(request, result),
-        super::text::advice(request, result),
-    ];
+    let notes = [super::text::remarks(result), super::text::advice(result)];
     notes.concat().iter().for_each(|line| eprint_line(line));
     Ok(())
 }

@@ -28,15 +28,14 @@ pub fn heading(request: &RestoreRequest, answer: &RestoreResult, moment: &str) -
             .filter(|item| item.change == change && item.purpose.is_none())
             .count()
     };
-    let outcomes = super::outcomes::Outcomes::of(request, answer);
     let objects = |notes: &[RestoreNote]| BTreeSet::from_iter(notes.iter().map(|it| &it.key)).len();
     let counts = [
         (changed(ChangeType::Created), "recreated"),
         (changed(ChangeType::Updated), "reverted"),
         (changed(ChangeType::Deleted), "deleted"),
-        (objects(&outcomes.not_back), "not back"),
+        (objects(&answer.not_back), "not back"),
         (objects(&answer.unchecked), "unchecked"),
-        (objects(&outcomes.kept), "kept"),
+        (objects(&answer.kept), "kept"),
     ];
     let counts = Vec::from_iter(
         counts

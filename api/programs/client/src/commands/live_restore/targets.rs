@@ -26,7 +26,7 @@ pub async fn include(
         request.include.push(target);
         request.namespace = request.namespace.take().or(namespace);
     }
-    // Servers of earlier releases take one object only in this form.
+    // In this form, a restore from a backup reads only that object.
     if let [
         RestoreTarget {
             resource,

@@ -1,6 +1,6 @@
 //! The result of a live restore as text. Users' text is escaped, so that an object cannot forge a line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{
     ChangeType, FieldChange, RestoreItem, RestoreNote, RestorePurpose, RestoreQuestion,
@@ -8,7 +8,6 @@ use protocol::{
 };
 use serde_json::Value;
 
-use super::outcomes::Outcomes;
 use super::summary;
 use crate::commands::event_text::{changes, field, key, without_incidental};
 use crate::output::escape;
@@ -28,7 +27,7 @@ pub fn render(request: &RestoreRequest, answer: &RestoreResult, source: Option<&
     lines.push(escape(&summary::heading(request, answer, &moment)));
     lines.extend(summary::discarded(answer).map(|line| escape(&line)));
     // Before the items, of which there may be thousands.
-    lines.extend(remarks(request, answer));
+    lines.extend(remarks(answer));
     lines.extend(
         answer
             .items
@@ -45,8 +44,9 @@ pub fn render(request: &RestoreRequest, answer: &RestoreResult, source: Option<&
             summary::undo_command(request, answer)
         )));
     }
-    lines.extend(advice(request, answer));
-    if let Some(code) = answer.exit_code.filter(|_| request.dry_run) {
+    lines.extend(advice(answer));
+    if request.dry_run {
+        let code = answer.exit_code;
         lines.push(format!("Without --dry-run, the exit code would be {code}."));
     }
     lines.join("\n") + "\n"
@@ -59,19 +59,18 @@ fn verdict(
     moment: &str,
     source: Option<&str>,
 ) -> Option<String> {
-    let outcomes = Outcomes::of(request, answer);
     let done = match request.undo {
         Some(_) => "undone".to_owned(),
         None => format!("restored to {moment}"),
     };
-    let has_failed = answer.exit_code == Some(1) || !outcomes.not_back.is_empty();
-    if outcomes.is_stopped && answer.dry_run {
+    let has_failed = answer.exit_code == 1 || !answer.not_back.is_empty();
+    if answer.stopped && answer.dry_run {
         return Some(format!("It would not be {done} without an answer."));
     }
     if answer.items.iter().flatten().next().is_none() {
         return Some(match request.undo {
             _ if has_failed => format!("Not {done}: nothing was written."),
-            _ if !outcomes.kept.is_empty()
+            _ if !answer.kept.is_empty()
                 || !answer.stale_pods.is_empty()
                 || !answer.unchecked.is_empty() =>
             {
@@ -83,7 +82,7 @@ fn verdict(
     }
     let result = match answer.stale_pods.len() {
         _ if answer.dry_run => return None,
-        _ if outcomes.is_stopped => format!("Not {done}"),
+        _ if answer.stopped => format!("Not {done}"),
         _ if !answer.taken_back.is_empty() => {
             format!("Not {done}, because a manager will take it back")
         }
@@ -101,13 +100,12 @@ fn verdict(
 }
 
 /// What is not back, or needs attention.
-pub fn remarks(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
-    let outcomes = Outcomes::of(request, answer);
-    let mut lines = notes(" not back", &outcomes.not_back);
+pub fn remarks(answer: &RestoreResult) -> Vec<String> {
+    let mut lines = notes(" not back", &answer.not_back);
     lines.extend(grouped(" unchecked", &answer.unchecked));
     lines.extend(notes(" still carries the change", &answer.stale_pods));
-    lines.extend(grouped(" warning", &outcomes.warnings));
-    lines.extend(grouped(" kept", &outcomes.kept));
+    lines.extend(grouped(" warning", &other_warnings(answer)));
+    lines.extend(grouped(" kept", &answer.kept));
     let untried = answer.untried.as_ref();
     lines.extend(untried.map(|why| {
         escape(&format!(
@@ -115,6 +113,20 @@ pub fn remarks(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> 
         ))
     }));
     lines
+}
+
+/// Those that no other list has.
+fn other_warnings(answer: &RestoreResult) -> Vec<RestoreNote> {
+    let listed = answer
+        .not_back
+        .iter()
+        .chain(&answer.kept)
+        .chain(&answer.unchecked);
+    let listed = BTreeSet::from_iter(listed.map(|it| (&it.key, &it.why)));
+
+    let mut warnings = answer.warnings.clone();
+    warnings.retain(|it| !listed.contains(&(&it.key, &it.why)));
+    warnings
 }
 
 pub fn notes(label: &str, notes: &[RestoreNote]) -> Vec<String> {
@@ -175,7 +187,7 @@ pub fn steps_before(answer: &RestoreResult) -> Vec<String> {
 }
 
 /// The open questions with the commands that answer them, and the commands for what is left.
-pub fn advice(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
+pub fn advice(answer: &RestoreResult) -> Vec<String> {
     let mut lines = steps_before(answer);
     for question in answer.questions.iter().take(MAX_QUESTIONS) {
         lines.push(escape(&question.text));
@@ -186,11 +198,8 @@ pub fn advice(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
     if let more @ 1.. = answer.questions.len().saturating_sub(MAX_QUESTIONS) {
         lines.push(format!("There are {more} more questions."));
     }
-    if answer.stopped.is_none() && Outcomes::of(request, answer).is_stopped {
-        lines.push("To keep the later changes and undo the rest, add --conflicts keep.".to_owned());
-    }
-    let cures = Vec::from_iter(answer.cures.iter().map(|it| it.command.as_str())).join("; ");
-    let is_shown = matches!(&answer.questions[..], [only] if only.yes.command == cures);
+    let cure = answer.cures.first().map(|it| &it.command);
+    let is_shown = matches!(&answer.questions[..], [only] if Some(&only.yes.command) == cure);
     for (label, command) in [
         (
             "To restart those pods",
@@ -200,10 +209,7 @@ pub fn advice(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
             "To undo the operation before it",
             answer.earlier_operation.as_ref().map(|it| &it.command),
         ),
-        (
-            "To bring back the rest",
-            Some(&cures).filter(|it| !it.is_empty() && !is_shown),
-        ),
+        ("To bring back the rest", cure.filter(|_| !is_shown)),
     ] {
         lines.extend(command.map(|command| escape(&format!("{label}: {command}"))));
     }
@@ -215,21 +221,20 @@ pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<Strin
     if answer.dry_run && (request.dry_run || answer.manifests.is_none()) {
         return None;
     }
-    let outcomes = Outcomes::of(request, answer);
     let command = if request.undo.is_some() {
         "undo"
     } else {
         "restore"
     };
-    let objects = std::collections::BTreeSet::from_iter(outcomes.not_back.iter().map(|it| &it.key));
+    let objects = BTreeSet::from_iter(answer.not_back.iter().map(|it| &it.key));
     let cause = if answer.conflicts.is_empty() {
         "would do harm"
     } else {
         "conflicts with later changes"
     };
     Some(match objects.len() {
-        _ if outcomes.is_stopped => format!("error: the {command} {cause}, and needs an answer"),
-        0 if answer.exit_code != Some(1) => return None,
+        _ if answer.stopped => format!("error: the {command} {cause}, and needs an answer"),
+        0 if answer.exit_code != 1 => return None,
         0 => format!("error: the {command} is incomplete"),
         1 => format!("error: the {command} is incomplete: 1 object is not back"),
         count => format!("error: the {command} is incomplete: {count} objects are not back"),
@@ -301,7 +306,7 @@ mod tests {
         let many: Vec<Value> = (0..5)
             .map(|n| json!({"path": format!("data.f{n}"), "from": n, "to": null}))
             .collect();
-        let answer = json!({"at": 120, "dryRun": true, "revisions": [], "left": [{"key": "configmaps/shop/e", "why": "its owner is not there"}], "items": [
+        let answer = json!({"at": 120, "dryRun": true, "revisions": [], "notBack": [{"key": "configmaps/shop/e", "why": "its owner is not there"}], "items": [
             {"key": key("a"), "change": "updated", "diff": [{"path": "data.colour", "from": "blue", "to": "red"}]},
             {"key": key("b"), "change": "updated", "diff": many},
             {"key": key("c"), "change": "created", "diff": [
@@ -391,18 +396,7 @@ mod tests {
                 "Not undone: nothing was written.",
                 "To bring back the rest: c",
             ),
-            (
-                json!({"conflicts": note, "stopped": null}),
-                true,
-                "Not undone: nothing was written.",
-                "To keep the later changes and undo the rest, add --conflicts keep.",
-            ),
         ] {
-            answer
-                .as_object_mut()
-                .unwrap()
-                .entry("stopped")
-                .or_insert(json!(false));
             let request = message(json!({"undo": {"revision": 7}}));
             let text = render(&request, &message(&answer), None);
             assert_eq!(text.lines().next(), Some(first), "{text}");

@@ -74,8 +74,7 @@ impl Search<'_> {
     }
 }
 
-/// Whether every server would answer the same. A 404 comes from one that has not been upgraded yet.
+/// Whether every server would answer the same.
 fn is_final(failure: &RequestError) -> bool {
-    let retried = [StatusCode::NOT_FOUND, StatusCode::TOO_MANY_REQUESTS];
-    matches!(failure, RequestError::Rejected { code, .. } if code.is_client_error() && !retried.contains(code))
+    matches!(failure, RequestError::Rejected { code, .. } if code.is_client_error() && *code != StatusCode::TOO_MANY_REQUESTS)
 }

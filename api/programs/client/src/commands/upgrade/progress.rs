@@ -8,10 +8,6 @@ use types::json::text;
 use crate::commands::quorum_note;
 use crate::output::{self, table};
 
-/// Releases 0.1 and 0.2 both call themselves 0.1.0. Each has its name, its highest format level and its agents' `kubeletVersion` here.
-pub(super) const RELEASE_0_1: (&str, u32, &str) = ("0.1", 2, "v1.37.0-reckon-0.1.0");
-pub(super) const RELEASE_0_2: (&str, u32, &str) = ("0.2", 5, "v1.36.2-reckon-0.1.0");
-const EARLY_RELEASES: [(&str, u32, &str); 2] = [RELEASE_0_1, RELEASE_0_2];
 /// The most names that a sentence lists.
 const NAMES_MAX: usize = 5;
 
@@ -67,14 +63,13 @@ impl Agent {
     pub fn of_node(node: &Value) -> Option<Self> {
         let reported = text(&node["status"]["nodeInfo"]["kubeletVersion"]);
         let (_, version) = reported.split_once("-reckon-")?;
-        let early = EARLY_RELEASES.iter().find(|it| it.2 == reported);
         let mut conditions = node["status"]["conditions"]
             .as_array()
             .into_iter()
             .flatten();
         Some(Self {
             name: text(&node["metadata"]["name"]).to_owned(),
-            version: early.map_or(version, |it| it.0).to_owned(),
+            version: version.to_owned(),
             ready: conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"),
         })
     }
@@ -89,11 +84,6 @@ impl Progress {
     ) -> Self {
         let mut servers = status.servers;
         servers.sort_by(|one, other| one.name.cmp(&other.name));
-        for server in servers.iter_mut().filter(|it| it.build.version.is_none()) {
-            let mut releases = EARLY_RELEASES.iter();
-            let release = releases.find(|it| Some(it.1) == server.supported_level);
-            server.build.version = release.map(|it| it.0.to_owned());
-        }
         let mut progress = Self {
             level: status.level,
             held: status.held,
@@ -267,17 +257,15 @@ mod tests {
     fn the_next_step_follows_from_the_versions_and_the_level() {
         let server = |(name, version): (&str, &str)| match version {
             "down" => json!({"name": name}),
-            "0.1" => json!({"name": name, "supportedLevel": 2}),
-            "0.2" => json!({"name": name, "supportedLevel": 5}),
+            "0.2" => json!({"name": name, "supportedLevel": 5, "version": "0.2.0"}),
             _ => json!({"name": name, "supportedLevel": 7, "version": version}),
         };
-        let (old, new, stock) = (RELEASE_0_2.2, "v1.36.2-reckon-0.3.0", "v1.36.2");
+        let (old, new, stock) = ("v1.36.2-reckon-0.2.0", "v1.36.2-reckon-0.3.0", "v1.36.2");
         // The level, whether it is held, the servers a and b, the node n, and the step.
         #[rustfmt::skip]
         let rows = [
             (5, false, ["0.2", "0.2"], Some(old), Action::UpgradeServers, "a b"),
-            (2, false, ["0.1", "0.2"], Some(old), Action::UpgradeServers, "a"),
-            (5, false, ["0.2", "0.2"], Some(RELEASE_0_1.2), Action::UpgradeAgents, "n"),
+            (5, false, ["0.2", "0.2"], Some("v1.37.0-reckon-0.1.0"), Action::UpgradeAgents, "n"),
             (5, false, ["0.2", "0.2"], Some(new), Action::UpgradeServers, "a b"),
             (5, true, ["0.3.0", "0.2"], Some(old), Action::UpgradeServers, "b"),
             (5, true, ["down", "0.2"], Some(old), Action::StartServers, "a"),

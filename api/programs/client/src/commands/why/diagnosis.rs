@@ -52,10 +52,7 @@ fn more(diagnosis: &Diagnosis, table: &Table) -> String {
         return String::new();
     }
 
-    // A server before 0.6 does not say where its search began.
-    let onset = diagnosis.since.as_ref().map(|it| it.revision);
-    let shown = table.first_revision().into_iter().chain(onset).min();
-    more_since(diagnosis.changes_since.or(shown))
+    more_since(diagnosis.changes_since)
 }
 
 fn more_since(revision: Option<u64>) -> String {
@@ -241,11 +238,7 @@ impl Lines {
             _ => "Suspect:",
         };
         self.change(0, label, &cause.change, &cause.evidence);
-        match &diagnosis.repair {
-            Some(repair) => self.repair(repair),
-            // From a server before 0.5.
-            None => cause.undo.iter().for_each(|it| self.add("Undo:", it)),
-        }
+        diagnosis.repair.iter().for_each(|it| self.repair(it));
         diagnosis.git.iter().for_each(|it| self.git(it));
         for (index, caveat) in cause.caveats.iter().enumerate() {
             self.add_ranked(index, "But:", caveat);
@@ -380,7 +373,7 @@ More:    reckon history -A --since 7
         let step = json!({"key": {"resource": "pods", "name": "a"}, "symptom": "down", "reason": "it crashed", "log": vec!["root"; 5]});
         let changes = |first: u64| Value::from_iter((first..first + 5).map(change));
         let diagnosis = json!({
-            "state": "failed", "symptom": "down", "since": {"revision": 90, "time": "T"}, "reason": "it is not ready", "log": vec!["own"; 5],
+            "state": "failed", "symptom": "down", "since": {"revision": 90, "time": "T"}, "changesSince": 2, "reason": "it is not ready", "log": vec!["own"; 5],
             "path": vec![&step; 24], "branches": vec![[&step; 3]; 8], "otherFaults": vec![&step; 8],
             "causes": [suspect(1), suspect(2), suspect(3)], "triggers": changes(10), "nearby": changes(20), "later": changes(100),
             "repair": {"kind": "dryRun", "commands": ["reckon undo 1 --dry-run"]}, "unseen": [{"reason": "rights", "what": "nodes"}],

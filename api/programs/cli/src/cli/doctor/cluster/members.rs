@@ -51,7 +51,7 @@ pub fn reachability(survey: &Survey) -> Vec<Row> {
         }
     };
     let mut rows = Vec::from_iter(survey.servers.iter().map(row));
-    if let Some(view) = quorum.as_ref().and_then(|it| it.view) {
+    if let Some(view) = quorum.as_ref().map(|it| it.view) {
         let links = quorum_note::broken_links(view.resilience).into_iter();
         rows.extend(links.map(|link| Check::Servers.finding(link, quorum_note::LINK_REMEDY)));
     }
@@ -118,8 +118,10 @@ fn losses(quorum: &Quorum) -> Row {
 }
 
 pub fn versions(survey: &Survey) -> Option<Row> {
-    let versions = survey.statuses().map(|it| it.build.version.as_deref());
-    let versions = BTreeSet::from_iter(versions.map(|it| it.unwrap_or("0.2 or earlier")));
+    let versions = survey
+        .statuses()
+        .filter_map(|it| it.build.version.as_deref());
+    let versions = BTreeSet::from_iter(versions);
     (versions.len() > 1).then(|| {
         Check::Health.note(
             format!(

@@ -22,14 +22,13 @@ pub fn check(mirror: &MirrorStatus) -> [Row; 2] {
         ),
         None => Check::Source.ok(recording),
     };
-    let authors = match mirror.audit {
-        None => Check::Source.skipped("mirrors before 0.4 do not count audit records"),
-        Some(audit) if audit.unreadable > 0 => Check::Source.finding(authors, REMEDY),
-        Some(_) if authors.is_empty() => Check::Source.note(
-            "changes have no user, because no record of one has arrived",
-            REMEDY,
-        ),
-        Some(_) => Check::Source.ok(authors),
+    let authors = if mirror.audit.unreadable > 0 {
+        Check::Source.finding(authors, REMEDY)
+    } else if authors.is_empty() {
+        let message = "changes have no user, because no record of one has arrived";
+        Check::Source.note(message, REMEDY)
+    } else {
+        Check::Source.ok(authors)
     };
     [recording, authors]
 }

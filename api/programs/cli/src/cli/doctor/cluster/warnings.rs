@@ -56,16 +56,14 @@ fn of_server(server: &Server) -> Vec<Row> {
         }
     }
     let mut certificates = status.certificates.iter();
-    let validity = match certificates.find(|it| it.role == CertificateRole::Server) {
-        Some(own) => format!("until {}", own.expires),
-        // Servers before 0.5 only warn.
-        None => "for over 30 days".to_owned(),
-    };
+    let own = certificates.find(|it| it.role == CertificateRole::Server);
+    let until = own.map(|it| format!(" until {}", it.expires));
+    let until = until.unwrap_or_default();
     for (check, message) in [
         (Check::Health, format!("{name} reports no fault or damage")),
         (
             Check::Certificates,
-            format!("{name}'s certificate is valid {validity}"),
+            format!("{name}'s certificate is valid{until}"),
         ),
     ] {
         if !rows.iter().any(|row| row.check == check) {
@@ -78,11 +76,14 @@ fn of_server(server: &Server) -> Vec<Row> {
 fn recovery(survey: &Survey) -> Row {
     let best = survey.best();
     let Some(recovery) = best.and_then(|status| status.recovery.as_ref()) else {
-        return Check::Recovery.skipped("servers before 0.3 do not report it");
+        return Check::Recovery.skipped("no server reports it");
     };
     let archive = best.and_then(|status| status.archive.as_ref());
     let lag_s = archive.map_or(0, |archive| archive.lag_s);
-    match (&recovery.up_to, &recovery.reason) {
+    match (
+        recovery.up_to.as_ref().zip(recovery.proof.as_ref()),
+        &recovery.reason,
+    ) {
         // Only a leader checks the archive.
         _ if !survey.has_majority && archive.is_some() => {
             Check::Recovery.skipped("no leader checks the archive; run 'reckon backup verify'")
@@ -91,14 +92,9 @@ fn recovery(survey: &Survey) -> Row {
             format!("the archive is {lag_s} s behind, so a recovery would lose the latest writes"),
             "read the leader's log, and check the connection to the archive",
         ),
-        (Some(time), _) if recovery.recoverable => match &recovery.proof {
-            Some(proof) => {
-                Check::Recovery.ok(format!("the cluster is recoverable up to {time}: {proof}"))
-            }
-            None => Check::Recovery.skipped(
-                "servers before 0.4 do not read the archive back; run 'reckon backup verify'",
-            ),
-        },
+        (Some((time, proof)), _) if recovery.recoverable => {
+            Check::Recovery.ok(format!("the cluster is recoverable up to {time}: {proof}"))
+        }
         (_, reason) => split(
             Check::Recovery,
             &format!(

@@ -13,7 +13,6 @@ use anyhow::{Context, Result, ensure};
 use protocol::{RestoreRequest, SourcePlan};
 use serde_json::json;
 
-use super::outcomes::Outcomes;
 use super::{Flags, confirm, stream, text};
 use crate::output::{self, Format, eprint_line, escape};
 use crate::rest::{Client, transport};
@@ -42,12 +41,16 @@ pub async fn run(
             .await?
         }
     };
-    let plan = answer.manifests.as_mut().and_then(|it| it.source.take());
-    let mut plan = plan.context("--apply-to needs a mirror of release 0.4 or later, and this server is none; nothing was changed")?;
+    let plan = answer
+        .manifests
+        .as_mut()
+        .map(|it| std::mem::take(&mut it.source));
+    let mut plan =
+        plan.context("--apply-to needs a mirror, and this server is none; nothing was changed")?;
     if !flags.show_secrets {
         answer = crate::commands::secret_mask::masked(&answer)?;
     }
-    if Outcomes::of(&request, &answer).is_stopped {
+    if answer.stopped {
         plan.steps.clear();
         answer.items = None;
     }
@@ -90,7 +93,7 @@ pub async fn run(
     let failure = text::failure(&request, &answer);
     answer.dry_run = request.dry_run;
     if format.is_some() {
-        text::remarks(&request, &answer)
+        text::remarks(&answer)
             .iter()
             .for_each(|line| eprint_line(line));
     }
