@@ -155,7 +155,7 @@ build-tests: sudo configure
 	@make tools & trap wait EXIT; cargo-nextest nextest run --locked --no-run && wait $$!
 
 tools: sudo configure packages-run packages-test packages-browser
-	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres argocd ruff mypy promtool cargo-deny actionlint mdbook lychee
+	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres argocd ruff mypy promtool cargo-deny cargo-machete actionlint mdbook lychee
 	@api/tests/console install
 
 lint: lint-without-clippy
