@@ -61,15 +61,6 @@ pub struct Offline {
 impl Offline {
     /// Reads and verifies a server's log. Fails if it is missing or corrupt.
     pub fn open(directory: Arc<dyn Directory>) -> io::Result<Self> {
-        Self::open_with(directory, &DiskOptions::with_wal())
-    }
-
-    /// Like [`Self::open`], but does not migrate the log, so the release that wrote it can still read it.
-    pub fn open_read_only(directory: Arc<dyn Directory>) -> io::Result<Self> {
-        Self::open_with(directory, &DiskOptions::with_wal().read_only())
-    }
-
-    fn open_with(directory: Arc<dyn Directory>, options: &DiskOptions) -> io::Result<Self> {
         let Some(identity) = Identity::read(&*directory)? else {
             return Err(invalid_data(
                 "not a server's data directory: the file 'node' is missing",
@@ -79,7 +70,9 @@ impl Offline {
         if !directory.exists(LOG).map_err(io::Error::other)? {
             return Err(missing());
         }
-        let disk = directory.open(LOG, options).map_err(io::Error::other)?;
+        let disk = directory
+            .open(LOG, &DiskOptions::with_wal())
+            .map_err(io::Error::other)?;
         if !stored::is_initialized(&*disk)? {
             return Err(missing());
         }

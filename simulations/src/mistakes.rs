@@ -220,7 +220,7 @@ impl Mistakes {
         self.counts.disks_rolled_back += 1;
         sleep(8 * SECOND).await;
         let has_lost_entries =
-            Offline::open_read_only(image.directory()).is_ok_and(|log| log.last() < before.applied);
+            Offline::open(image.directory()).is_ok_and(|log| log.last() < before.applied);
         let is_noticed = cluster.servers[index]
             .parts
             .as_ref()

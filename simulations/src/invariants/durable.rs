@@ -38,7 +38,7 @@ impl FollowerAck {
                 format!("{acknowledged}, but after a crash {detail}"),
             ))
         };
-        let log = match Offline::open_read_only(directory) {
+        let log = match Offline::open(directory) {
             Ok(log) => log,
             Err(error) => return violation(format!("its log is unreadable: {error}")),
         };

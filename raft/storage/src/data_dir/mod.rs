@@ -126,8 +126,7 @@ fn is_hard_linked(extension: &OsStr) -> bool {
 impl Directory for FileDirectory {
     fn open(&self, name: &str, options: &DiskOptions) -> Result<Arc<dyn Disk>, DiskError> {
         let name = checked_name(name)?;
-        let skip_migration = options.read_only && Wal::needs_migration(&self.path, name)?;
-        Ok(if options.wal && !skip_migration {
+        Ok(if options.wal {
             Arc::new(Wal::open(&self.path, name)?)
         } else {
             let database = RocksDb::open(&self.path, name, options)?;

@@ -1,4 +1,4 @@
-//! Checks the record framing of RocksDB's write-ahead log and MANIFEST before RocksDB opens them.
+//! Checks the record framing of RocksDB's MANIFEST, which has the format of its write-ahead log, before RocksDB opens it.
 //!
 //! RocksDB takes some corruption (a length past the end of the file, the record type of a recycled log) for the end of the log, and silently
 //! drops what was synced after it. Check this file at each upgrade of RocksDB.
@@ -28,7 +28,7 @@ pub(super) fn find_corruption(database: &Path) -> io::Result<Option<String>> {
     for file in files {
         let path = file?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if (name.starts_with("MANIFEST-") || name.ends_with(".log"))
+        if name.starts_with("MANIFEST-")
             && let Some(at) = corrupt_offset(&fs::read(&path)?)
         {
             return Ok(Some(format!(

@@ -6,7 +6,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use seams::{Batch, DiskError, Synced};
+use seams::{Batch, DiskError};
 
 use super::RocksDb;
 use crate::filesystem::capacity;
@@ -16,14 +16,14 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 impl RocksDb {
-    /// Repeats an operation that failed for lack of space, if RocksDB recovers. That is safe only without a write-ahead log, where a
+    /// Repeats an operation that failed for lack of space, if RocksDB recovers. That is safe because without a write-ahead log a
     /// refused write has changed nothing.
     pub(super) fn retry_after_recovery(
         &self,
         operation: impl Fn() -> Result<(), DiskError>,
     ) -> Result<(), DiskError> {
         match operation() {
-            Err(DiskError::Full { .. }) if !self.wal && self.wait_for_recovery() => operation(),
+            Err(DiskError::Full { .. }) if self.wait_for_recovery() => operation(),
             result => result,
         }
     }
@@ -35,7 +35,7 @@ impl RocksDb {
         while started.elapsed() < RECOVERY_TIMEOUT
             && capacity(&self.parent).is_ok_and(|disk| disk.free >= self.sizes.write_buffer)
         {
-            if self.write_batch(&Batch::new(), Synced::No).is_ok() {
+            if self.write_batch(&Batch::new()).is_ok() {
                 return true;
             }
             thread::sleep(PROBE_INTERVAL);

@@ -1,7 +1,7 @@
 //! [`Disk`] on RocksDB, which holds the state.
 //!
 //! RocksDB's own write-ahead log is off and all memtables are flushed atomically, so a crash returns to the last flush and the Raft log is
-//! replayed from there. A RocksDB with its write-ahead log on is opened only to read or migrate the Raft log of an early release.
+//! replayed from there.
 
 mod column_families;
 mod delete_files_in_range;
@@ -54,7 +54,6 @@ pub(crate) struct RocksDb {
     cache_bytes: usize,
     name: String,
     parent: PathBuf,
-    wal: bool,
     uses_zstd: AtomicBool,
     sizes: Sizes,
     /// The free space that reclaiming leaves alone.
@@ -95,7 +94,6 @@ impl RocksDb {
             cache_bytes: options.cache_bytes,
             name: name.to_owned(),
             parent: parent.to_owned(),
-            wal: options.wal,
             uses_zstd: AtomicBool::new(false),
             sizes,
             reserve: Arc::default(),
@@ -141,8 +139,8 @@ impl Drop for RocksDb {
 
 impl Disk for RocksDb {
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
-        self.retry_after_recovery(|| self.write_batch(&batch, synced))?;
-        if !self.wal && synced == Synced::Yes {
+        self.retry_after_recovery(|| self.write_batch(&batch))?;
+        if synced == Synced::Yes {
             self.flush()?;
         }
         Ok(())
@@ -160,8 +158,7 @@ impl Disk for RocksDb {
         };
         let families = self.families.handles(&self.db).all();
         let is_flushed = |family: &&ColumnFamily| zero(family, c"rocksdb.num-immutable-mem-table");
-        !self.wal
-            && families.iter().all(is_flushed)
+        families.iter().all(is_flushed)
             // These two are of the whole database.
             && zero(families[0], c"rocksdb.actual-delayed-write-rate")
             && zero(families[0], c"rocksdb.is-write-stopped")
@@ -169,12 +166,8 @@ impl Disk for RocksDb {
 
     fn flush(&self) -> Result<(), DiskError> {
         self.retry_after_recovery(|| {
-            let result = if self.wal {
-                self.db.flush_wal(true)
-            } else {
-                let families = self.families.handles(&self.db).all();
-                self.db.flush_cfs_opt(&families, &FlushOptions::default())
-            };
+            let families = self.families.handles(&self.db).all();
+            let result = self.db.flush_cfs_opt(&families, &FlushOptions::default());
             result.map_err(|error| self.failed("flushing", error))
         })
     }
@@ -211,8 +204,8 @@ impl Disk for RocksDb {
 
     fn statistics(&self) -> Statistics {
         Statistics {
-            wal_syncs: self.options.get_ticker_count(Ticker::WalFileSynced),
-            wal_bytes: self.options.get_ticker_count(Ticker::WalFileBytes),
+            wal_syncs: 0,
+            wal_bytes: 0,
             written_bytes: self.options.get_ticker_count(Ticker::BytesWritten),
             keys_written: self.options.get_ticker_count(Ticker::NumberKeysWritten),
             flush_bytes: self.options.get_ticker_count(Ticker::FlushWriteBytes),

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode, Options,
-    ReadOptions, Snapshot,
+    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, Options, ReadOptions, Snapshot,
 };
 use seams::{DiskError, DiskOptions, Range};
 
@@ -123,15 +122,8 @@ pub(super) fn rocks_options(options: &DiskOptions, sizes: Sizes, cache: &Cache) 
     rocks.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
     rocks.set_keep_log_file_num(INFO_LOG_FILES_MAX);
     rocks.set_max_log_file_size(INFO_LOG_FILE_BYTES);
-    if options.wal {
-        // RocksDB's default, point-in-time recovery, silently drops everything after a corrupt record.
-        rocks.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-        // The old content of a recycled file could be mistaken for a torn tail.
-        rocks.set_recycle_log_file_num(0);
-    } else {
-        rocks.set_atomic_flush(true);
-        rocks.set_blob_compression_type(DBCompressionType::Lz4);
-    }
+    rocks.set_atomic_flush(true);
+    rocks.set_blob_compression_type(DBCompressionType::Lz4);
     rocks
 }
 

@@ -107,7 +107,42 @@ fn writes_are_nonblocking_unless_a_flush_is_pending() {
     assert!((100..300).contains(&nonblocking), "{nonblocking} of 300");
     disk.flush().unwrap();
     assert!(disk.can_write_without_blocking());
-    // With a write-ahead log, every write goes to the file system.
-    let log = RocksDb::open(folder.path(), "log", &DiskOptions::with_wal()).unwrap();
-    assert!(!log.can_write_without_blocking());
+}
+
+/// RocksDB's own reader would take some corruption for the end of the file.
+#[test]
+fn a_torn_manifest_is_accepted_and_a_corrupt_one_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = DiskOptions::without_wal();
+    let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
+    for number in 0..2 {
+        let mut batch = Batch::new();
+        batch.put(hashed_key(number), vec![1; 50]);
+        disk.write(batch, Synced::Yes).unwrap();
+    }
+    let database = disk.path();
+    drop(disk);
+
+    let current = std::fs::read_to_string(database.join("CURRENT")).unwrap();
+    let manifest = database.join(current.trim_end());
+    let whole = std::fs::read(&manifest).unwrap();
+    for len in 0..=whole.len() {
+        std::fs::write(&manifest, &whole[..len]).unwrap();
+        let found = framing::find_corruption(&database).unwrap();
+        assert_eq!(found, None, "truncated at {len}");
+    }
+
+    // The high byte of the first record's length, and its type.
+    for at in [5, 6] {
+        let mut damaged = whole.clone();
+        damaged[at] ^= 0x40;
+        std::fs::write(&manifest, damaged).unwrap();
+
+        let error = RocksDb::open(folder.path(), "state", &options)
+            .err()
+            .unwrap();
+        assert!(matches!(error, DiskError::Corrupt { .. }), "{error}");
+        let cause = "the record at byte 0 is damaged";
+        assert!(error.to_string().contains(cause), "{error}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rocksdb::{WriteBatch, WriteOptions};
-use seams::{Batch, DiskError, Operation, Range, Synced};
+use seams::{Batch, DiskError, Operation, Range};
 
 use super::RocksDb;
 
@@ -10,7 +10,7 @@ use super::RocksDb;
 const OPERATION_BYTES: usize = 16;
 
 impl RocksDb {
-    pub(super) fn write_batch(&self, batch: &Batch, synced: Synced) -> Result<(), DiskError> {
+    pub(super) fn write_batch(&self, batch: &Batch) -> Result<(), DiskError> {
         let bytes = batch.bytes() + OPERATION_BYTES * (1 + batch.operations().len());
         let families = self.families.handles(&self.db);
         let mut writes = WriteBatch::with_capacity_bytes(bytes);
@@ -43,8 +43,7 @@ impl RocksDb {
             }
         }
         let mut options = WriteOptions::default();
-        options.disable_wal(!self.wal);
-        options.set_sync(self.wal && synced == Synced::Yes);
+        options.disable_wal(true);
         self.db
             .write_opt(writes, &options)
             .map_err(|error| self.failed("writing to", error))?;

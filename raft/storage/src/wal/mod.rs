@@ -5,7 +5,6 @@
 //! is written, because the disk's content is unknown. The format is frozen.
 
 mod index;
-mod migrate;
 mod read;
 mod record;
 mod recovery;
@@ -70,7 +69,6 @@ impl Wal {
         let folder = parent.join(name);
         fs::create_dir_all(&folder).map_err(|error| segment::failed("creating", &folder, error))?;
         sync_folder(parent)?;
-        migrate::from_rocksdb(parent, name)?;
         let spares_max = write::spares_max(capacity(&folder)?.total);
         let mut ready = Spare::all(&folder, spares_max)?;
         let mut index = Index::default();
@@ -140,11 +138,6 @@ impl Wal {
         };
         wal.fill_spare();
         Ok(wal)
-    }
-
-    /// Whether opening the log would migrate it from RocksDB to segments.
-    pub(crate) fn needs_migration(parent: &Path, name: &str) -> Result<bool, DiskError> {
-        migrate::is_needed(&parent.join(name))
     }
 
     fn read_index(&self) -> RwLockReadGuard<'_, Index> {

@@ -304,13 +304,6 @@ fn files(folder: &Path) -> Result<Vec<(PathBuf, String)>, DiskError> {
     listed().map_err(|error| failed("listing", folder, error))
 }
 
-/// Whether there are segments in a folder.
-pub(super) fn any(folder: &Path) -> Result<bool, DiskError> {
-    Ok(files(folder)?
-        .iter()
-        .any(|(_, name)| parse_number(name, SEGMENT).is_some()))
-}
-
 fn file_name(number: u64) -> String {
     format!("{number}.{SEGMENT}")
 }

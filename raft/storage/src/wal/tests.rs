@@ -1,7 +1,6 @@
 //! The write-ahead log on real files, with crashes and corruption.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,10 +9,7 @@ use tempfile::TempDir;
 use super::record::SECTOR;
 use super::write::SPARES;
 use super::*;
-use crate::FileDirectory;
-use crate::rocksdb::RocksDb;
 use seams::contract::content;
-use seams::{Directory, DiskOptions};
 
 const LOG: &str = "log";
 
@@ -381,136 +377,4 @@ fn a_missing_segment_is_noticed() {
     fs::remove_file(&segments[1]).unwrap();
     let error = open(folder.path()).err().unwrap().to_string();
     assert!(error.contains("segment 2 is missing"), "{error}");
-}
-
-#[test]
-fn rocksdb_log_is_migrated() {
-    let folder = tempfile::tempdir().unwrap();
-    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
-    for number in 0..50_u8 {
-        let mut batch = Batch::new();
-        batch.put(vec![number], vec![number; 300_000]);
-        rocks.write(batch, Synced::Yes).unwrap();
-    }
-    rocks.write(put("vote", 10, 1), Synced::Yes).unwrap();
-    let want = content(&rocks);
-    drop(rocks);
-    // The leftovers of an interrupted migration.
-    fs::create_dir(folder.path().join(LOG).join("migrating")).unwrap();
-    fs::write(folder.path().join(LOG).join("migrating/1.segment"), "x").unwrap();
-    for round in 0..2 {
-        let log = open(folder.path()).unwrap();
-        assert!(content(&log) == want, "round {round}");
-        let left = fs::read_dir(folder.path().join(LOG)).unwrap();
-        for file in left {
-            let path = file.unwrap().path();
-            let own = ["segment", "spare"].map(Some);
-            let kind = path.extension().map(|kind| kind.to_str().unwrap());
-            assert!(
-                own.contains(&kind) || path.ends_with("unfinished"),
-                "{path:?}"
-            );
-        }
-    }
-    let log = open(folder.path()).unwrap();
-    log.write(put("vote", 10, 2), Synced::Yes).unwrap();
-    assert_eq!(log.get(b"vote").unwrap().unwrap(), vec![2; 10]);
-}
-
-/// The release that wrote the log can still use it afterwards.
-#[test]
-fn read_only_open_does_not_migrate() {
-    let folder = tempfile::tempdir().unwrap();
-    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
-    for number in 0..50_u8 {
-        let mut batch = Batch::new();
-        batch.put(vec![number], vec![number; 300_000]);
-        rocks.write(batch, Synced::Yes).unwrap();
-    }
-    let want = content(&rocks);
-    drop(rocks);
-    let present = files_of(folder.path());
-    let directory = FileDirectory::open(folder.path()).unwrap();
-    for _ in 0..2 {
-        let options = DiskOptions::with_wal().read_only();
-        let log = directory.open(LOG, &options).unwrap();
-        assert!(content(&*log) == want);
-        assert!(log.write(put("vote", 10, 1), Synced::Yes).is_err());
-    }
-    assert!(files_of(folder.path()) == present);
-    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
-    assert!(content(&rocks) == want);
-    drop(rocks);
-    let log = directory.open(LOG, &DiskOptions::with_wal()).unwrap();
-    assert!(content(&*log) == want);
-    assert!(!files(folder.path(), "segment").is_empty());
-}
-
-/// A database's files, except for the info log that each open creates.
-fn files_of(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
-    let files = fs::read_dir(folder.join(LOG)).unwrap();
-    let files = files.map(|file| file.unwrap());
-    files
-        .filter(|file| !file.file_name().to_string_lossy().starts_with("LOG"))
-        .map(|file| (file.file_name(), fs::read(file.path()).unwrap()))
-        .collect()
-}
-
-/// RocksDB's own reader would take some corruption for the end of the log.
-#[test]
-fn migration_accepts_torn_writes_and_refuses_corruption() {
-    let folder = tempfile::tempdir().unwrap();
-    let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
-    let (mut versions, mut ends) = (vec![content(&rocks)], vec![0]);
-    let wal = files(folder.path(), "log").pop().unwrap();
-    for number in 0..4 {
-        let batch = put(&number.to_string(), 50, number);
-        rocks.write(batch, Synced::Yes).unwrap();
-        versions.push(content(&rocks));
-        ends.push(fs::metadata(&wal).unwrap().len() as usize);
-    }
-    // Copies the files while they are open, as a crash leaves them. Closing would change them.
-    let copy = |written: &[u8]| {
-        let copy = tempfile::tempdir().unwrap();
-        fs::create_dir(copy.path().join(LOG)).unwrap();
-        for file in fs::read_dir(folder.path().join(LOG)).unwrap() {
-            let path = file.unwrap().path();
-            fs::copy(&path, copy.path().join(LOG).join(path.file_name().unwrap())).unwrap();
-        }
-        fs::write(
-            copy.path().join(LOG).join(wal.file_name().unwrap()),
-            written,
-        )
-        .unwrap();
-        copy
-    };
-    let whole = fs::read(&wal).unwrap();
-    for len in 0..=whole.len() {
-        let torn = copy(&whole[..len]);
-        let want = ends.iter().rposition(|end| *end <= len).unwrap();
-        assert!(
-            content(&open(torn.path()).unwrap()) == versions[want],
-            "truncated at {len}"
-        );
-    }
-    for at in 0..whole.len() {
-        let mut bad = whole.clone();
-        bad[at] ^= 1 << (at * 5 % 8);
-        let damaged = copy(&bad);
-        let error = open(damaged.path())
-            .err()
-            .unwrap_or_else(|| panic!("flipped at {at}: corruption not detected"));
-        assert!(
-            matches!(error, DiskError::Corrupt { .. }),
-            "flipped at {at}: {error}"
-        );
-        assert!(
-            error.to_string().contains("/log"),
-            "flipped at {at}: {error}"
-        );
-        assert!(
-            files(damaged.path(), "segment").is_empty(),
-            "flipped at {at}"
-        );
-    }
 }

@@ -15,11 +15,8 @@ pub fn set_addresses(
     wanted: &[(String, String)],
 ) -> Result<Inspection, OfflineError> {
     let directory = open(data_dir)?;
-    let (mut found, state) = Opened::of(
-        directory.clone(),
-        Offline::open_read_only(directory.clone())?,
-    )?
-    .inspect()?;
+    let (mut found, state) =
+        Opened::of(directory.clone(), Offline::open(directory.clone())?)?.inspect()?;
     let invalid = |why| Err(OfflineError::Addresses(why));
     // A lone server has no peer of an earlier release, and may be unable to start at its old address.
     if state.view().level < VERSION_OWNERSHIP && found.members.len() > 1 {

@@ -203,7 +203,7 @@ pub fn keyring(data_dir: &Path) -> Result<Option<Bytes>, OfflineError> {
 /// Reads a server's directory. Nothing of what the server keeps is changed: an earlier release that has written it can go on with it.
 pub fn inspect(data_dir: &Path) -> Result<Inspection, OfflineError> {
     let directory = open(data_dir)?;
-    let log = Offline::open_read_only(directory.clone())?;
+    let log = Offline::open(directory.clone())?;
     Ok(Opened::of(directory, log)?.inspect()?.0)
 }
 
