@@ -264,15 +264,21 @@ fn body(bytes: &[u8]) -> io::Result<&[u8]> {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let body = body(bytes)?;
-    let config = bincode::config::standard().with_limit::<{ seams::MESSAGE_BYTES_MAX }>();
-    let (value, read) = bincode::serde::decode_from_slice(body, config)
-        .map_err(|error| malformed(error.to_string()))?;
-    if read == body.len() {
+    let (value, rest) = decode_prefix(bytes)?;
+    if rest.is_empty() {
         Ok(value)
     } else {
         Err(malformed("trailing bytes after the message"))
     }
+}
+
+/// Decodes the leading fields of a message, and returns the remaining bytes too.
+pub(crate) fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, &[u8])> {
+    let body = body(bytes)?;
+    let config = bincode::config::standard().with_limit::<{ seams::MESSAGE_BYTES_MAX }>();
+    let (value, read) = bincode::serde::decode_from_slice(body, config)
+        .map_err(|error| malformed(error.to_string()))?;
+    Ok((value, &body[read..]))
 }
 
 fn malformed(what: impl Into<String>) -> io::Error {

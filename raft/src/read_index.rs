@@ -11,7 +11,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{LinearizerOption, RaftState, ReadPolicy};
-use seams::{NetworkError, Peer, RefusalCode};
+use seams::Peer;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -240,14 +240,6 @@ impl ReadIndex {
                     .await
             }
             None => self.transport.call(leader, READ, (), ROUND_DEADLINE).await,
-        };
-        let response = match response {
-            // A leader of an earlier release.
-            Err(NetworkError::Refused {
-                code: RefusalCode::UnknownMethod,
-                ..
-            }) => self.transport.call(leader, READ, (), ROUND_DEADLINE).await,
-            response => response,
         };
         response.map_err(|error| ReadError::NoLeader(error.to_string()))
     }

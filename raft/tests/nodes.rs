@@ -25,7 +25,7 @@ use bytes::Bytes;
 use cluster::intercepted::{Interceptor, intercepted};
 use cluster::{Cluster, POINTER, counted, eventually, peer, slow_elections};
 use raft::{AppendError, ENTRY_BYTES_MAX, NodeConfig, Position, Role, TransferError};
-use seams::{Network, NetworkError, Peer, RefusalCode};
+use seams::{Network, NetworkError, Peer};
 use snapshot::recorder;
 use tokio::time::sleep;
 
@@ -376,22 +376,21 @@ async fn a_deposed_leader_gets_no_read_from_a_followers_later_vote() {
     );
 }
 
-/// Acts as an earlier release, whose read index requests carry no vote.
-struct EarlierRelease;
+/// Loses the leader's requests for a follower's vote, by which it confirms its own reads.
+struct LostVoteRequests;
 
 #[async_trait]
-impl Interceptor for EarlierRelease {
+impl Interceptor for LostVoteRequests {
     async fn intercept(
         &self,
         to: &Peer,
         method: &'static str,
         _: usize,
     ) -> Result<(), NetworkError> {
-        if matches!(method, "raft.read-by" | "raft.read-vote") {
-            return Err(NetworkError::Refused {
+        if method == "raft.read-vote" {
+            return Err(NetworkError::Unreachable {
                 peer: to.to_string(),
-                code: RefusalCode::UnknownMethod,
-                message: method.to_owned(),
+                reason: "the request was lost".to_owned(),
             });
         }
         Ok(())
@@ -401,8 +400,8 @@ impl Interceptor for EarlierRelease {
 #[tokio::test(start_paused = true)]
 async fn read_falls_back_to_a_quorum_round() {
     type NetworkWrapper = fn(Arc<dyn Network>) -> Arc<dyn Network>;
-    let earlier: NetworkWrapper = |network| intercepted(network, EarlierRelease);
-    let rows: [(u64, NetworkWrapper); 2] = [(3, earlier), (5, |network| network)];
+    let lossy: NetworkWrapper = |network| intercepted(network, LostVoteRequests);
+    let rows: [(u64, NetworkWrapper); 2] = [(3, lossy), (5, |network| network)];
     for (size, wrap_network) in rows {
         let cluster = Cluster::start_with_network(size, |_| {}, wrap_network).await;
         let position = cluster.append(payload(0)).await;

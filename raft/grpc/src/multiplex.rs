@@ -15,7 +15,6 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
 use futures::future::{AbortHandle, Abortable};
@@ -23,7 +22,6 @@ use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
 use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
 use tonic::codec::{DecodeBuf, EncodeBuf};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -36,24 +34,15 @@ use crate::status::{code_from_wire, code_to_wire, failure};
 /// The most calls that may be queued, or await responses, on one stream. Further calls fall back to unary gRPC.
 const CALLS_MAX: usize = 1_024;
 
-/// The number of a call that needs no response. Release 0.4 sends one, which is ignored.
+/// The number of a call that needs no response.
 const NOTIFICATION: u64 = 0;
-
-/// How long to use unary calls with a peer whose release has no multiplexing. It is then probed again, because it may have been upgraded.
-const UNSUPPORTED_TTL: Duration = Duration::from_secs(10);
 
 /// The client side, for one connection.
 #[derive(Default)]
 pub(crate) struct Multiplexer {
-    state: Mutex<State>,
+    stream: Mutex<Option<Arc<OpenStream>>>,
     /// Ensures that only one caller opens the stream.
     opening: tokio::sync::Mutex<()>,
-}
-
-#[derive(Default)]
-struct State {
-    open: Option<Arc<OpenStream>>,
-    unsupported_until: Option<Instant>,
 }
 
 /// An established stream and its pending calls.
@@ -72,7 +61,7 @@ struct PendingCalls {
 }
 
 impl Multiplexer {
-    /// Makes a call. `None` means that it was not sent, and must fall back to unary gRPC.
+    /// Makes a call. `None` means that the stream is full, so the call was not sent and must fall back to unary gRPC.
     pub(crate) async fn call(
         &self,
         to: &Peer,
@@ -80,13 +69,9 @@ impl Multiplexer {
         body: &Bytes,
         connect: impl Future<Output = Result<tonic::client::Grpc<Channel>, NetworkError>>,
     ) -> Result<Option<Bytes>, NetworkError> {
-        let open = match self.availability() {
-            Availability::OpenStream(open) => open,
-            Availability::Unsupported => return Ok(None),
-            Availability::Closed => match self.open(to, connect).await? {
-                Some(open) => open,
-                None => return Ok(None),
-            },
+        let open = match self.live_stream() {
+            Some(open) => open,
+            None => self.open(to, connect).await?,
         };
         let Some(outgoing) = open.start_call(method, body.clone()) else {
             return Ok(None);
@@ -107,40 +92,31 @@ impl Multiplexer {
 
     /// False if no stream is open, or its queue is full.
     pub(crate) fn notify(&self, method: &'static str, body: Bytes) -> bool {
-        match self.availability() {
-            Availability::OpenStream(open) if open.queued.load(Ordering::Relaxed) < CALLS_MAX => {
+        match self.live_stream() {
+            Some(open) if open.queued.load(Ordering::Relaxed) < CALLS_MAX => {
                 open.send(NOTIFICATION, method, body);
                 true
             }
-            Availability::OpenStream(_) | Availability::Closed | Availability::Unsupported => false,
+            Some(_) | None => false,
         }
     }
 
-    fn availability(&self) -> Availability {
-        let mut state = lock(&self.state);
-        if let Some(open) = &state.open {
-            if !lock(&open.waiting).ended {
-                return Availability::OpenStream(open.clone());
-            }
-            state.open = None;
-        }
-        match state.unsupported_until {
-            Some(until) if Instant::now() < until => Availability::Unsupported,
-            _ => Availability::Closed,
-        }
+    fn live_stream(&self) -> Option<Arc<OpenStream>> {
+        let mut stream = lock(&self.stream);
+        stream.take_if(|open| lock(&open.waiting).ended);
+        stream.clone()
     }
 
     async fn open(
         &self,
         to: &Peer,
         connect: impl Future<Output = Result<tonic::client::Grpc<Channel>, NetworkError>>,
-    ) -> Result<Option<Arc<OpenStream>>, NetworkError> {
+    ) -> Result<Arc<OpenStream>, NetworkError> {
         let _guard = self.opening.lock().await;
-        match self.availability() {
-            Availability::OpenStream(open) => return Ok(Some(open)),
-            Availability::Unsupported => return Ok(None),
-            Availability::Closed => {}
+        if let Some(open) = self.live_stream() {
+            return Ok(open);
         }
+
         let mut client = connect.await?;
         let (requests, frames) = mpsc::unbounded_channel();
         let queued = Arc::<AtomicUsize>::default();
@@ -155,17 +131,8 @@ impl Multiplexer {
                 RawCodec::<Frame>::new(),
             )
             .await;
-        let responses = match opened.map_err(|status| failure(to, &status)) {
-            Ok(responses) => responses.into_inner(),
-            Err(NetworkError::Refused {
-                code: RefusalCode::UnknownMethod,
-                ..
-            }) => {
-                lock(&self.state).unsupported_until = Some(Instant::now() + UNSUPPORTED_TTL);
-                return Ok(None);
-            }
-            Err(error) => return Err(error),
-        };
+        let responses = opened.map_err(|status| failure(to, &status))?.into_inner();
+
         let waiting = Arc::<Mutex<PendingCalls>>::default();
         tokio::spawn(dispatch_responses(responses, waiting.clone(), to.clone()));
         let open = Arc::new(OpenStream {
@@ -173,17 +140,9 @@ impl Multiplexer {
             queued,
             waiting,
         });
-        lock(&self.state).open = Some(open.clone());
-        Ok(Some(open))
+        *lock(&self.stream) = Some(open.clone());
+        Ok(open)
     }
-}
-
-enum Availability {
-    OpenStream(Arc<OpenStream>),
-    /// No stream is open, but one can be opened.
-    Closed,
-    /// The peer does not support multiplexing.
-    Unsupported,
 }
 
 /// Delivers responses to their callers. It does not hold the request sender, so the stream ends when its connection is dropped.

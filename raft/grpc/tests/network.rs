@@ -163,17 +163,6 @@ async fn listen(
     at: SocketAddr,
     known: bool,
 ) -> (SocketAddr, JoinHandle<()>) {
-    listen_as(network, tls, at, known, false).await
-}
-
-/// Like `listen`. With `earlier`, it acts as a release without multiplexing.
-async fn listen_as(
-    network: &TonicNetwork,
-    tls: &PeerTls,
-    at: SocketAddr,
-    known: bool,
-    earlier: bool,
-) -> (SocketAddr, JoinHandle<()>) {
     let acceptor = acceptor(tls);
     let listener = TcpListener::bind(at).await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -190,10 +179,6 @@ async fn listen_as(
                 let answer = hyper::service::service_fn(
                     move |mut request: hyper::Request<hyper::body::Incoming>| {
                         assert!(request.uri().path().starts_with(PEER_PATH_PREFIX));
-                        let path = request.uri().path();
-                        if earlier && path.starts_with("/reckon.peer.v1.PeerCalls/") {
-                            *request.uri_mut() = "/reckon.peer.v1.Other/all".parse().unwrap();
-                        }
                         if known {
                             request.extensions_mut().insert(PeerIdentity {
                                 name: "server-1".to_owned(),
@@ -321,43 +306,39 @@ async fn calls_and_streams_work_and_failures_are_typed() {
     );
 }
 
-/// Runs against a peer with multiplexing, and one without.
 #[tokio::test]
 async fn many_calls_run_concurrently() {
-    for earlier in [false, true] {
-        let authority = Authority::new();
-        let one = network_with(authority.sign("server-1"));
-        let tls = authority.sign("server-2");
-        let network = network_with(tls.clone());
-        network.serve(Arc::new(TestHandler));
-        let (address, _task) = listen_as(&network, &tls, any_port(), true, earlier).await;
-        let two = peer("server-2", address);
-        let call =
-            async |method, body: Bytes, deadline| one.call(&two, method, body, deadline).await;
+    let authority = Authority::new();
+    let one = network_with(authority.sign("server-1"));
+    let tls = authority.sign("server-2");
+    let network = network_with(tls.clone());
+    network.serve(Arc::new(TestHandler));
+    let (address, _task) = listen(&network, &tls, any_port(), true).await;
+    let two = peer("server-2", address);
+    let call = async |method, body: Bytes, deadline| one.call(&two, method, body, deadline).await;
 
-        // More calls than one stream allows, with sizes for both connections, alongside some that time out.
-        let held = (0..5).map(|_| call("held", Bytes::new(), TIMEOUT / 2));
-        let held = futures::future::join_all(held);
-        let echoed = (0..2_000_usize).map(async |number| {
-            let body = Bytes::from(vec![number as u8; number * number % 100_000]);
-            let answer = call("echo", body.clone(), TIMEOUT).await;
-            assert!(answer == Ok(body), "{number}");
-        });
-        // Behind the echoes, the count could arrive only after the held calls have timed out.
-        let others = async {
-            until_held(&call, "5").await;
-            futures::future::join_all(echoed).await
-        };
-        let (late, _) = futures::future::join(held, others).await;
-        for late in late {
-            assert!(
-                matches!(late, Err(NetworkError::TimedOut { .. })),
-                "{late:?}"
-            );
-        }
-        // The calls that timed out are cancelled on the peer.
-        until_held(&call, "0").await;
+    // More calls than one stream allows, with sizes for both connections, alongside some that time out.
+    let held = (0..5).map(|_| call("held", Bytes::new(), TIMEOUT / 2));
+    let held = futures::future::join_all(held);
+    let echoed = (0..2_000_usize).map(async |number| {
+        let body = Bytes::from(vec![number as u8; number * number % 100_000]);
+        let answer = call("echo", body.clone(), TIMEOUT).await;
+        assert!(answer == Ok(body), "{number}");
+    });
+    // Behind the echoes, the count could arrive only after the held calls have timed out.
+    let others = async {
+        until_held(&call, "5").await;
+        futures::future::join_all(echoed).await
+    };
+    let (late, _) = futures::future::join(held, others).await;
+    for late in late {
+        assert!(
+            matches!(late, Err(NetworkError::TimedOut { .. })),
+            "{late:?}"
+        );
     }
+    // The calls that timed out are cancelled on the peer.
+    until_held(&call, "0").await;
 }
 
 /// Waits until `wanted` calls are running on the peer.
@@ -473,7 +454,7 @@ async fn a_notification_needs_an_open_stream_and_answers_no_call() {
     let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
     network.serve(Arc::new(Recorder(sender)));
     let tls = authority.sign("server-2");
-    let (address, _task) = listen_as(&network, &tls, any_port(), true, false).await;
+    let (address, _task) = listen(&network, &tls, any_port(), true).await;
     let two = peer("server-2", address);
     for is_open in [false, true] {
         assert_eq!(one.notify(&two, "hear", "notice".into()), is_open);
@@ -487,34 +468,33 @@ async fn a_notification_needs_an_open_stream_and_answers_no_call() {
 #[tokio::test]
 async fn calls_arrive_once_and_get_their_own_answers() {
     // The first call opens the stream, and the rest overflow its queue.
-    for (earlier, count) in [(false, 3_000_u32), (true, 10)] {
-        let authority = Authority::new();
-        let one = network_with(authority.sign("server-1"));
-        let network = network_with(authority.sign("server-2"));
-        let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
-        network.serve(Arc::new(Recorder(sender)));
-        let tls = authority.sign("server-2");
-        let (address, _task) = listen_as(&network, &tls, any_port(), true, earlier).await;
-        let two = peer("server-2", address);
-        let body = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
-        let calls = (0..count).map(async |number| {
-            assert_eq!(
-                one.call(&two, "hear", body(number), TIMEOUT).await.unwrap(),
-                body(number)
-            )
-        });
-        futures::future::join_all(calls).await;
-        let answer = one.call(&two, "hear", body(count), TIMEOUT).await;
-        assert_eq!(answer.unwrap(), body(count));
-        let mut all = Vec::new();
-        for _ in 0..=count {
-            all.extend(
-                tokio::time::timeout(TIMEOUT, received.recv())
-                    .await
-                    .unwrap(),
-            );
-        }
-        all.sort();
-        assert!(all.into_iter().eq((0..=count).map(body)), "{earlier}");
+    let count = 3_000_u32;
+    let authority = Authority::new();
+    let one = network_with(authority.sign("server-1"));
+    let network = network_with(authority.sign("server-2"));
+    let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+    network.serve(Arc::new(Recorder(sender)));
+    let tls = authority.sign("server-2");
+    let (address, _task) = listen(&network, &tls, any_port(), true).await;
+    let two = peer("server-2", address);
+    let body = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
+    let calls = (0..count).map(async |number| {
+        assert_eq!(
+            one.call(&two, "hear", body(number), TIMEOUT).await.unwrap(),
+            body(number)
+        )
+    });
+    futures::future::join_all(calls).await;
+    let answer = one.call(&two, "hear", body(count), TIMEOUT).await;
+    assert_eq!(answer.unwrap(), body(count));
+    let mut all = Vec::new();
+    for _ in 0..=count {
+        all.extend(
+            tokio::time::timeout(TIMEOUT, received.recv())
+                .await
+                .unwrap(),
+        );
     }
+    all.sort();
+    assert!(all.into_iter().eq((0..=count).map(body)));
 }

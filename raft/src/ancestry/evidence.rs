@@ -17,7 +17,7 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    /// For positions that come without their history, as from a release before 0.5.
+    /// For positions that were stored without their history, as below format level 9.
     pub(crate) fn of_positions(members: BTreeMap<NodeId, Position>) -> Self {
         let furthest = members.values().copied().max();
         Self {

@@ -41,9 +41,9 @@ pub struct PeerView {
     pub lacks_proof: bool,
     /// Whether it lacks entries that it has acknowledged.
     pub is_rolled_back: bool,
-    /// The members that its calls do not reach. None unless it is heard, and of release 0.5 or later.
+    /// The members that its calls do not reach. None unless it is heard.
     pub unreached: Option<BTreeSet<NodeId>>,
-    /// Its last [`crate::Reporter::report`], under the same conditions.
+    /// Its last [`crate::Reporter::report`], under the same condition.
     pub report: Option<Bytes>,
     /// When it last acknowledged a full chunk of this server's snapshot.
     pub last_chunk: Option<Instant>,
@@ -169,7 +169,7 @@ impl Rounds {
         let view = |member: Member| {
             let record = self.transport.peers.get(member.peer.id);
             let summary = record.summary.as_deref();
-            let current = summary.filter(|it| it.log.is_some() && record.is_heard());
+            let current = summary.filter(|_| record.is_heard());
             let acknowledged = summary.and_then(|it| it.evidence.members.get(&member.peer.id));
             let has_acknowledged = acknowledged
                 .zip(record.log())

@@ -80,9 +80,11 @@ impl Handler for RpcHandler {
                     .await
             }
             WITNESS => {
-                let message = codec::decode(&body).map_err(invalid)?;
-                let (caller, theirs) = self.identify(from, message)?;
-                Ok(self.reply(self.transport.answer_witness(caller, theirs).await))
+                let (sender, _) = codec::decode_prefix::<Message<()>>(&body).map_err(invalid)?;
+                self.identify(from, sender)?;
+                Err(unavailable(
+                    "the calling server is older than 0.6: upgrade it, as docs/operate/upgrade.md describes",
+                ))
             }
             TRANSFER => {
                 let transfer = self.decode(from, &body)?;

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
-use seams::{NetworkError, Peer, RefusalCode};
+use seams::{NetworkError, Peer};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
@@ -117,7 +117,7 @@ impl Node {
             .map(|(other, _)| transport.call(other, MAY_LEAD, (), MAY_LEAD_DEADLINE));
         let answers: Vec<Result<bool, NetworkError>> = join_all(calls).await;
         let electable = others.iter().zip(&answers);
-        let electable = electable.filter(|(_, answer)| may_lead(answer));
+        let electable = electable.filter(|(_, answer)| matches!(answer, Ok(true)));
         // Ties go to the first, which keeps the simulation deterministic.
         let furthest = electable
             .map(|(other, _)| other)
@@ -127,16 +127,6 @@ impl Node {
             None if answers.iter().any(Result::is_ok) => Err(TransferError::NotElectable),
             None => Err(TransferError::NoAnswer),
         }
-    }
-}
-
-/// Interprets a member's response to `MAY_LEAD`.
-fn may_lead(answer: &Result<bool, NetworkError>) -> bool {
-    match answer {
-        Ok(may) => *may,
-        // A release without this method is assumed to be electable.
-        Err(NetworkError::Refused { code, .. }) => *code == RefusalCode::UnknownMethod,
-        Err(_) => false,
     }
 }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use seams::{Network, NetworkError, Peer};
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 
 use super::TransportShared;
 use super::peer_table::PeerRecord;
@@ -16,9 +15,6 @@ use crate::ancestry::{Denied, Lineage, UNPROVED};
 use crate::membership::{Rejection, RejectionKind};
 use crate::term::has_id;
 use crate::types::{NodeId, Position};
-
-/// A release before 0.4 never begins an exchange, and this server may be unable to call it. It is admitted after this long.
-const INTRODUCTION_WAIT: Duration = Duration::from_secs(3);
 
 /// What a message shows of its sender's log.
 struct SenderLog<'a> {
@@ -146,27 +142,21 @@ impl TransportShared {
 
     fn admit(&self, sender: NodeId, log: &SenderLog<'_>) -> Result<(), Denied> {
         let record = self.peers.get(sender);
-        let required = self.required();
-        // Terms without ids prove nothing, and the lack of a proof must not stop a healthy cluster.
-        let needs_proof = required.is_some_and(|it| has_id(it.term));
         if !self.rollback.is_new() && !record.is_introduced() {
-            let first_call = self
-                .peers
-                .update(sender, |it| *it.first_call.get_or_insert_with(Instant::now));
-            if needs_proof || first_call.elapsed() < INTRODUCTION_WAIT {
-                return Err(Denied::Unproved);
-            }
+            return Err(Denied::Unproved);
         }
         if self.has_diverged(sender) {
             return Err(Denied::Diverged);
         }
-        let Some(required) = required else {
+        let Some(required) = self.required() else {
             return Ok(());
         };
         let has_required = |later| self.sender_has(&record, required, later);
         if log.entries.iter().any(|it| has_required(*it) == Some(true)) {
             return Ok(());
         }
+        // Terms without ids prove nothing, and the lack of a proof must not stop a healthy cluster.
+        let needs_proof = has_id(required.term);
         let can_exchange = needs_proof || record.log().is_some();
         let is_summary_current = || {
             let end = log.end.zip(record.log());

@@ -2,20 +2,19 @@
 //!
 //! It carries ancestry, the evidence of rollbacks, reachability, and the report of the layer above.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use seams::{NetworkError, Peer, RefusalCode};
+use seams::{NetworkError, Peer};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::TransportShared;
 use super::bandwidth::transfer_time;
-use super::messages::{EXCHANGE, WITNESS};
+use super::messages::EXCHANGE;
 use super::peer_table::Summary;
-use crate::ancestry::{Ancestry, Evidence, Lineage, compare};
+use crate::ancestry::{Ancestry, Lineage, compare};
 use crate::membership::Rejection;
 use crate::state_machine::Reporter;
 use crate::term::has_id;
@@ -41,27 +40,6 @@ pub(crate) struct Reply {
 enum Sent {
     Enough,
     TooFewTerms,
-}
-
-/// The request and the reply of [`WITNESS`], which is the exchange of release 0.4.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Witness {
-    term: u64,
-    applied: Option<Position>,
-    /// The sender has committed other entries than the caller.
-    differs: bool,
-    acknowledged: BTreeMap<NodeId, Position>,
-}
-
-impl From<Witness> for Summary {
-    fn from(witness: Witness) -> Self {
-        Self {
-            term: witness.term,
-            committed: Lineage::ending_at(witness.applied),
-            evidence: Evidence::of_positions(witness.acknowledged),
-            ..Self::default()
-        }
-    }
 }
 
 impl Summary {
@@ -101,32 +79,35 @@ impl TransportShared {
         let sent = request.committed.clone();
         let deadline = DEADLINE + transfer_time(request.bytes_of_missed_terms());
 
-        match self
-            .probe::<_, Reply>(peer, EXCHANGE, request, deadline)
+        let reply: Reply = self
+            .probe(peer, EXCHANGE, request, deadline)
             .await
+            .inspect_err(|error| self.stop_if_disk_was_lost(error))?;
+
+        let summary = Arc::new(reply.summary);
+        let needed = terms_for(&self.log.committed_lineage(), Some(&summary));
+        let differs = self.has_other_entries(&summary).await;
+        let is_too_old = summary
+            .committed
+            .last()
+            .is_none_or(|last| sent.contains(last).is_none());
+        self.learn(peer.id, summary, reply.has_other_entries.max(differs))
+            .await;
+
+        Ok(if is_too_old && needed.starts_before(&sent) {
+            Sent::TooFewTerms
+        } else {
+            Sent::Enough
+        })
+    }
+
+    /// Servers that have lost their disks and formed the cluster anew have diverged, so only the exchange can bring them this refusal.
+    fn stop_if_disk_was_lost(&self, error: &NetworkError) {
+        if let Some(rejection) = Rejection::from_error(error)
+            && rejection.is_for_lost_disk()
+            && self.is_initial_member
         {
-            Ok(reply) => {
-                let summary = Arc::new(reply.summary);
-                let needed = terms_for(&self.log.committed_lineage(), Some(&summary));
-                let differs = self.has_other_entries(&summary).await;
-                let is_too_old = summary
-                    .committed
-                    .last()
-                    .is_none_or(|last| sent.contains(last).is_none());
-                self.learn(peer.id, summary, reply.has_other_entries.max(differs))
-                    .await;
-                Ok(if is_too_old && needed.starts_before(&sent) {
-                    Sent::TooFewTerms
-                } else {
-                    Sent::Enough
-                })
-            }
-            // An earlier release forbids an unknown method to a server that it does not know as a member.
-            Err(NetworkError::Refused {
-                code: RefusalCode::UnknownMethod | RefusalCode::Forbidden,
-                ..
-            }) => self.ask_witness(peer).await.map(|()| Sent::Enough),
-            Err(error) => Err(error),
+            self.report_refusal(rejection);
         }
     }
 
@@ -169,45 +150,6 @@ impl TransportShared {
             && acknowledged.is_some_and(|entry| self.log.lacks(*entry))
     }
 
-    async fn ask_witness(&self, peer: &Peer) -> Result<(), NetworkError> {
-        let request = self.witness(false);
-        match self
-            .probe::<_, Witness>(peer, WITNESS, request, DEADLINE)
-            .await
-        {
-            Ok(reply) => {
-                let differs = Some(reply.differs);
-                self.learn(peer.id, Arc::new(reply.into()), differs).await;
-                Ok(())
-            }
-            Err(NetworkError::Refused {
-                code: RefusalCode::UnknownMethod,
-                ..
-            }) => {
-                self.peers.update(peer.id, |record| {
-                    record.summary = None;
-                    record.is_silent_release = true;
-                });
-                Ok(())
-            }
-            Err(error) => {
-                // Servers that have lost their disks and formed the cluster anew have diverged, and so send this peer no other message.
-                if let Some(rejection) = Rejection::from_error(&error)
-                    && rejection.is_for_lost_disk()
-                    && self.is_initial_member
-                {
-                    self.report_refusal(rejection);
-                }
-                Err(error)
-            }
-        }
-    }
-
-    pub(crate) async fn answer_witness(&self, caller: NodeId, theirs: Witness) -> Witness {
-        self.learn(caller, Arc::new(theirs.into()), None).await;
-        self.witness(self.has_diverged(caller))
-    }
-
     /// Whether the peer is known to have committed other entries than this server.
     pub(crate) fn has_diverged(&self, peer: NodeId) -> bool {
         let ancestry = self.peers.get(peer).ancestry(&self.log.committed_lineage());
@@ -234,15 +176,6 @@ impl TransportShared {
             evidence,
             unreached: self.peers.unreached(),
             report: report.unwrap_or_default(),
-        }
-    }
-
-    fn witness(&self, differs: bool) -> Witness {
-        Witness {
-            term: self.term(),
-            applied: self.log.committed(),
-            differs,
-            acknowledged: self.log.evidence().members,
         }
     }
 

@@ -13,8 +13,9 @@ pub(crate) const PRE_VOTE: &str = "raft.pre-vote";
 pub(crate) const TRANSFER: &str = "raft.transfer";
 /// Asks whether a server would accept a leadership transfer.
 pub(crate) const MAY_LEAD: &str = "raft.may-lead";
-/// The exchange between peers, and that of release 0.4.
+/// The exchange between peers.
 pub(crate) const EXCHANGE: &str = "raft.exchange";
+/// Always refused. Release 0.6 calls it after a refused exchange, and would admit a peer that lacks the method without any proof.
 pub(crate) const WITNESS: &str = "raft.witness";
 pub(crate) const READ: &str = "raft.read";
 /// Like `READ`, with the requesting member's vote.
@@ -60,7 +61,7 @@ pub(crate) enum AppendOutcome {
     Partial(Option<Position>),
     Conflict,
     HigherVote(WireVote),
-    /// The follower is out of disk space. A leader whose release lacks this variant treats it as no response.
+    /// The follower is out of disk space.
     NoSpace,
 }
 

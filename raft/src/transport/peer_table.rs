@@ -17,11 +17,11 @@ const HEARD_FOR: Duration = Duration::from_secs(5);
 const FAILED_ROUNDS: u32 = 2;
 
 /// What a server tells a peer about itself. A wire format.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub(crate) term: u64,
     pub(crate) committed: Lineage,
-    /// Of all its entries. None from a release before 0.5, which tells only its last applied entry.
+    /// Of all its entries. Always present: the `Option` is part of the wire format.
     pub(crate) log: Option<Lineage>,
     pub(crate) evidence: Evidence,
     /// The members that its calls do not reach.
@@ -35,12 +35,8 @@ pub(crate) struct PeerRecord {
     /// The last one since this server's start, and when it came.
     pub(crate) summary: Option<Arc<Summary>>,
     heard: Option<Instant>,
-    /// Its release has no exchange at all.
-    pub(crate) is_silent_release: bool,
     /// The digests show other entries under the same terms, which can happen only to terms without ids.
     pub(crate) has_other_entries: bool,
-    /// Its first Raft message that came before any summary.
-    pub(crate) first_call: Option<Instant>,
     pub(crate) is_reached: Option<bool>,
     /// The name in its certificate, if it has called with the proof that this server has left its history by a rollback.
     pub(crate) witness_name: Option<String>,
@@ -70,14 +66,14 @@ impl PeerRecord {
 
     /// Whether the peer has had the chance to give its evidence since this server's start.
     pub(crate) fn is_introduced(&self) -> bool {
-        self.summary.is_some() || self.is_silent_release
+        self.summary.is_some()
     }
 
     pub(crate) fn is_heard(&self) -> bool {
         self.heard.is_some_and(|at| at.elapsed() < HEARD_FOR)
     }
 
-    /// The lineage of the peer's log, if it tells that.
+    /// The lineage of the peer's log, once it has sent a summary.
     pub(crate) fn log(&self) -> Option<&Lineage> {
         self.summary.as_ref()?.log.as_ref()
     }
@@ -118,14 +114,8 @@ impl PeerTable {
 
     /// Forgets the servers that are no members and have stopped calling.
     pub(crate) fn retain_members(&self, is_member: impl Fn(NodeId) -> bool) {
-        let is_calling = |record: &PeerRecord| {
-            record.is_heard()
-                || record
-                    .first_call
-                    .is_some_and(|at| at.elapsed() < 2 * HEARD_FOR)
-        };
         self.lock()
-            .retain(|id, record| is_member(*id) || is_calling(record));
+            .retain(|id, record| is_member(*id) || record.is_heard());
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerRecord>> {

@@ -2,6 +2,7 @@
 
 use crate::cluster::slow_elections;
 use crate::*;
+use seams::RefusalCode;
 
 #[tokio::test(start_paused = true)]
 async fn a_member_joins_and_one_leaves() {
@@ -247,6 +248,90 @@ async fn a_removed_server_cannot_disturb_raft() {
         }
         assert_eq!(cluster.node(id).status().term, term);
         assert!(!cluster.node(id).knows_disk(99));
+    }
+}
+
+/// Release 0.6 makes this call after a refused exchange, and release 0.4 in place of the exchange.
+#[tokio::test(start_paused = true)]
+async fn the_witness_call_is_refused_with_its_cause() {
+    let cluster = Cluster::start(3, slow_elections).await;
+    let position = cluster.append(payload(0)).await;
+    cluster.applied(position.index).await;
+
+    let network = cluster.hub.plug(&peer(2).name);
+    let witness = (1_u64, None::<()>, false, Vec::<()>::new());
+    // The sender's cluster and id; the refusal's code and a part of its message. The disk is that of no member.
+    for (cluster_id, id, expected_code, cause) in [
+        ("test", 2_u64, RefusalCode::Forbidden, "another disk"),
+        ("other", 2, RefusalCode::Forbidden, "this is cluster test"),
+        (
+            "test",
+            9,
+            RefusalCode::Unavailable,
+            "older than 0.6: upgrade it",
+        ),
+    ] {
+        let request = message(((cluster_id, id, 7_u64), &witness));
+        let wait = Duration::from_secs(5);
+        let answer = network.call(&peer(1), "raft.witness", request, wait).await;
+
+        let Err(NetworkError::Refused { code, message, .. }) = answer else {
+            panic!("{cause}: {answer:?}");
+        };
+        assert_eq!(code, expected_code, "{message}");
+        assert!(message.contains(cause), "{message}");
+    }
+}
+
+/// Once they know that the third server has another history, they send it no other message whose refusal would stop them.
+#[tokio::test(start_paused = true)]
+async fn initial_members_that_formed_the_cluster_anew_stop_at_the_exchange() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    let position = cluster.append(payload(0)).await;
+    cluster.applied(position.index).await;
+    for id in 1..=3 {
+        cluster.kill(id);
+    }
+
+    let members = Vec::from_iter((1..=3).map(peer));
+    for wiped in [1, 2] {
+        cluster.folders.remove(&wiped);
+        cluster.run(wiped, Some(members.clone())).await.unwrap();
+    }
+    cluster.append(payload(1)).await;
+
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.wrap_network = Box::new(|network| intercepted(network, OnlyExchanges));
+    for id in [1, 3] {
+        cluster.run(id, Some(members.clone())).await.unwrap();
+    }
+
+    let failed = eventually(async || cluster.node(1).status().failed).await;
+    assert!(
+        failed.contains("server 1 came back with another disk"),
+        "{failed}"
+    );
+}
+
+/// Loses every call but the exchange.
+struct OnlyExchanges;
+
+#[async_trait]
+impl Interceptor for OnlyExchanges {
+    async fn intercept(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
+        if method == "raft.exchange" {
+            return Ok(());
+        }
+        Err(NetworkError::Unreachable {
+            peer: to.to_string(),
+            reason: "the call was lost".to_owned(),
+        })
     }
 }
 

@@ -3,28 +3,19 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use replica::clock::{self, METHOD_WALL_CLOCKS};
-use replica::disk_check::{self, METHOD_DISK_USAGE};
-use replica::hash_check::{self, METHOD_DIGEST};
-use replica::health::{self, METHOD_HEALTH};
 use replica::log_version::{self, METHOD_LOG_VERSION};
 use replica::retention::peers::{self as retention, METHOD_RETENTION};
 use replica::{
-    METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS,
-    METHOD_TRANSFER_LEADERSHIP, Replica,
+    METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP, Replica,
 };
 use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use std::sync::{Arc, Weak};
 
-const METHODS: [&str; 11] = [
-    METHOD_PROPOSE,
-    METHOD_PROPOSE_ALL,
+const METHODS: [&str; 6] = [
     METHOD_PROPOSE_ONCE,
     METHOD_LOG_VERSION,
     METHOD_WALL_CLOCKS,
     METHOD_RETENTION,
-    METHOD_DISK_USAGE,
-    METHOD_HEALTH,
-    METHOD_DIGEST,
     METHOD_REPLICATION_STATUS,
     METHOD_TRANSFER_LEADERSHIP,
 ];
@@ -45,16 +36,10 @@ impl Handler for Peers {
         let stopped = || Refusal::new(RefusalCode::Unavailable, "this server has stopped");
         let replica = self.0.upgrade().ok_or_else(stopped)?;
         match method {
-            METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
-                replica.forwarded(method, body).await
-            }
+            METHOD_PROPOSE_ONCE => replica.forwarded(&body),
             METHOD_LOG_VERSION => Ok(log_version::answer(&replica, &body)),
             METHOD_WALL_CLOCKS => clock::answer(&replica),
             METHOD_RETENTION => Ok(retention::answer(&replica)),
-            METHOD_DISK_USAGE => Ok(disk_check::answer(&replica, &body)),
-            METHOD_HEALTH => Ok(health::answer(&replica)),
-            METHOD_DIGEST => hash_check::answer(&replica, &body)
-                .map_err(|error| Refusal::new(RefusalCode::Invalid, error.to_string())),
             METHOD_REPLICATION_STATUS | METHOD_TRANSFER_LEADERSHIP => {
                 replica.serve_leadership_call(method, &body).await
             }

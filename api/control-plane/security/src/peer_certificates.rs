@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use replica::Replica;
-use seams::{ByteStream, Handler, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
+use seams::{ByteStream, Handler, Peer, PeerIdentity, Refusal, RefusalCode};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +24,6 @@ pub struct Report {
 #[derive(Clone, Debug)]
 pub enum Answer {
     Report(Report),
-    /// It neither signs requests nor enforces revocations.
-    EarlierRelease,
     Unreachable,
 }
 
@@ -40,7 +38,7 @@ impl Member {
     pub fn report(&self) -> Option<&Report> {
         match &self.answer {
             Answer::Report(report) => Some(report),
-            Answer::EarlierRelease | Answer::Unreachable => None,
+            Answer::Unreachable => None,
         }
     }
 }
@@ -71,10 +69,6 @@ async fn ask(replica: &Replica, peer: &Peer) -> Answer {
     let called = replica.node().call(peer, METHOD, Bytes::new(), TIMEOUT);
     match called.await {
         Ok(body) => serde_json::from_slice(&body).map_or(Answer::Unreachable, Answer::Report),
-        Err(NetworkError::Refused {
-            code: RefusalCode::UnknownMethod,
-            ..
-        }) => Answer::EarlierRelease,
         Err(_) => Answer::Unreachable,
     }
 }

@@ -1,24 +1,19 @@
 //! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs, tunnels, nodes' usage, leadership,
-//! reachability, log and program versions, digests, health, disk usage, backup pins and the archive's position.
+//! log and program versions, backup pins and the archive's position.
 
 use crate::members::builds::{self, METHOD_BUILD};
-use crate::members::reachability::{self, METHOD_CALL_BACK};
 use apiserver::access_log::flush::{self, METHOD_FLUSH_ACCESSES};
 use archive::METHOD_ARCHIVED;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nodes::{Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, METHOD_USAGE, WeakHub};
 use replica::clock::{self, METHOD_WALL_CLOCKS};
-use replica::disk_check::{self, METHOD_DISK_USAGE};
-use replica::hash_check::{self, METHOD_DIGEST};
-use replica::health::{self, METHOD_HEALTH};
 use replica::log_version::{self, METHOD_LOG_VERSION};
 use replica::membership::moves::{self, METHOD_MOVED};
 use replica::pins::{self, METHOD_PIN};
 use replica::retention::peers::{self as retention, METHOD_RETENTION};
 use replica::{
-    METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS,
-    METHOD_TRANSFER_LEADERSHIP, Replica,
+    METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP, Replica,
 };
 use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use std::sync::Arc;
@@ -37,8 +32,6 @@ impl Peers {
             archiving,
         });
         let methods = [
-            METHOD_PROPOSE,
-            METHOD_PROPOSE_ALL,
             METHOD_PROPOSE_ONCE,
             METHOD_SESSION_LIVENESS,
             METHOD_LOGS,
@@ -47,14 +40,10 @@ impl Peers {
             METHOD_LOG_VERSION,
             METHOD_REPLICATION_STATUS,
             METHOD_TRANSFER_LEADERSHIP,
-            METHOD_DIGEST,
-            METHOD_HEALTH,
-            METHOD_DISK_USAGE,
             METHOD_PIN,
             METHOD_RETENTION,
             METHOD_ARCHIVED,
             METHOD_BUILD,
-            METHOD_CALL_BACK,
             METHOD_WALL_CLOCKS,
             METHOD_MOVED,
             METHOD_FLUSH_ACCESSES,
@@ -75,28 +64,15 @@ impl Handler for Peers {
     async fn call(&self, from: &PeerIdentity, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
         let hub = self.hub()?;
         match method {
-            METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
-                hub.replica().forwarded(method, body).await
-            }
+            METHOD_PROPOSE_ONCE => hub.replica().forwarded(&body),
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica(), &body)),
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
-            METHOD_CALL_BACK => reachability::answer(hub.replica(), &from.name).await,
             METHOD_MOVED => moves::answer(hub.replica(), &from.name, &body).await,
             METHOD_FLUSH_ACCESSES => flush::answer(hub.registry().access_log()).await,
             METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_RETENTION => Ok(retention::answer(hub.replica())),
             METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),
-            METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),
-            METHOD_HEALTH => Ok(health::answer(hub.replica())),
-            METHOD_DIGEST => {
-                // It may be read from the disk, for which the log must not wait.
-                let replica = hub.replica().clone();
-                let answer = tokio::spawn(async move { hash_check::answer(&replica, &body) }).await;
-                answer
-                    .map_err(|error| Refusal::new(RefusalCode::Failed, error.to_string()))?
-                    .map_err(|error| Refusal::new(RefusalCode::Invalid, error.to_string()))
-            }
             METHOD_REPLICATION_STATUS | METHOD_TRANSFER_LEADERSHIP => {
                 hub.replica().serve_leadership_call(method, &body).await
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eventstore::Key;
-use seams::{NetworkError, Peer, RefusalCode};
+use seams::Peer;
 use serde::{Deserialize, Serialize};
 
 use crate::Replica;
@@ -89,19 +89,8 @@ pub async fn leader_fault(replica: &Replica) -> Option<(String, Fault)> {
 
 /// None: no answer.
 pub(crate) async fn ask(replica: &Replica, peer: &Peer) -> Option<Option<Fault>> {
-    match replica
-        .node()
-        .call(peer, METHOD, Bytes::new(), RPC_TIMEOUT)
-        .await
-    {
-        Ok(json) => serde_json::from_slice(&json).ok(),
-        // An earlier release exits when its controllers fail.
-        Err(NetworkError::Refused {
-            code: RefusalCode::UnknownMethod,
-            ..
-        }) => Some(None),
-        Err(_) => None,
-    }
+    let call = replica.node().call(peer, METHOD, Bytes::new(), RPC_TIMEOUT);
+    serde_json::from_slice(&call.await.ok()?).ok()
 }
 
 /// Answers [`ask`].

@@ -8,19 +8,13 @@ mod refusal;
 
 use crate::Replica;
 use crate::disk_space::DiskUsage;
-use crate::peers::needs_poll;
 use crate::report::State;
-use bytes::Bytes;
-use eventstore::{decode, encode};
 use raft::{NodeId, PeerView, TransferError};
 use refusal::{is_at_floor, refusal};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-
-/// The peer RPC that returns a server's disk usage, for releases before 0.6.
-pub const METHOD_DISK_USAGE: &str = "room";
 
 /// At 500 MiB/s, writes use about 1 GiB of the reserve between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
@@ -88,7 +82,7 @@ fn is_low(disk: &DiskUsage) -> bool {
     disk.free.saturating_sub(disk.reserve) < LOW_MARGIN_BYTES
 }
 
-/// Passes on to Raft whether the leader needs this server however full its disk is. A leader before 0.6 says that in its poll.
+/// Passes on to Raft whether the leader needs this server however full its disk is.
 fn follow_leaders_need(replica: &Replica) {
     let node = replica.node();
     let Some((_, leader)) = node.term_and_leader() else {
@@ -176,17 +170,22 @@ fn by_free_space(others: &[Option<DiskUsage>]) -> Vec<&DiskUsage> {
     others
 }
 
-/// Handles the disk usage RPC. The request says whether the leader needs this server for a majority, however full its disk is. A
-/// leader of an older release omits that, which counts as true.
-pub fn answer(replica: &Replica, request: &[u8]) -> Bytes {
-    replica
-        .node()
-        .set_needed_for_quorum(decode(request).unwrap_or(true));
-    encode(&replica.disk_monitor().own()).into()
-}
-
 /// A voter and its reply: `None` if it did not answer, `Some(None)` if its usage is unknown.
 type Answer = (NodeId, Option<Option<DiskUsage>>);
+
+/// Reads the voter's report, after an exchange of its own if the last round's may be too old.
+async fn usage_of(
+    replica: &Replica,
+    mut voter: PeerView,
+    is_urgent: bool,
+) -> Option<Option<DiskUsage>> {
+    if is_urgent {
+        voter = replica
+            .exchange_now(&voter.member.peer, RPC_TIMEOUT)
+            .await?;
+    }
+    State::of(&voter).map(|state| state.disk)
+}
 
 /// The leader's knowledge of the other voters, kept between checks.
 #[derive(Default)]
@@ -229,7 +228,7 @@ impl Voters {
             .filter(|it| it.member.voter);
         let ask = |voter: PeerView| async {
             let id = voter.member.peer.id;
-            (id, self.ask(replica, voter, is_urgent).await)
+            (id, usage_of(replica, voter, is_urgent).await)
         };
         let answers = futures::future::join_all(voters.map(ask)).await;
 
@@ -240,32 +239,6 @@ impl Voters {
                 .is_some_and(|member| member.answers)
         };
         self.record(answers, follows)
-    }
-
-    /// Reads the voter's report, after an exchange of its own if the last round's may be too old.
-    async fn ask(
-        &self,
-        replica: &Replica,
-        mut voter: PeerView,
-        is_urgent: bool,
-    ) -> Option<Option<DiskUsage>> {
-        if is_urgent {
-            voter = replica
-                .exchange_now(&voter.member.peer, RPC_TIMEOUT)
-                .await?;
-        }
-        if let Some(state) = State::of(&voter) {
-            return Some(state.disk);
-        }
-        if !needs_poll(&voter) {
-            return None;
-        }
-
-        let body = encode(&self.needed).into();
-        let poll = replica
-            .node()
-            .call(&voter.member.peer, METHOD_DISK_USAGE, body, RPC_TIMEOUT);
-        Some(decode(&poll.await.ok()?).ok().flatten())
     }
 
     /// Records the replies and returns each voter's effective usage. A voter that missed this check but still replicates keeps its

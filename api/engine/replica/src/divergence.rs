@@ -49,7 +49,7 @@ impl Watch {
         };
         self.rounds_since_start = self.rounds_since_start.saturating_add(1);
         let are_reports_fresh = self.rounds_since_start >= FIRST_ROUND_WITH_FRESH_REPORTS;
-        if is_undecided && is_other_side_serving(&diverged, voters, are_reports_fresh) {
+        if is_undecided && are_reports_fresh && is_other_side_serving(&diverged) {
             self.undecided_rounds = 0;
             let fork = diverged.iter().filter_map(|it| it.fork).max();
             replica.raise_fence(fence_reason(replica, &names(&diverged), fork));
@@ -89,13 +89,9 @@ pub(crate) fn has_diverged(peer: &PeerView) -> bool {
     peer.ancestry == Some(Ancestry::Diverged)
 }
 
-/// A release before 0.5 does not say whether it serves, so those are counted.
-fn is_other_side_serving(diverged: &[&PeerView], voters: usize, are_reports_fresh: bool) -> bool {
+fn is_other_side_serving(diverged: &[&PeerView]) -> bool {
     let mut reports = diverged.iter().filter_map(|it| Report::of(it));
-    let earlier = diverged
-        .iter()
-        .filter(|it| it.member.voter && it.report.is_none());
-    (are_reports_fresh && reports.any(|it| it.is_confirmed)) || 2 * earlier.count() > voters
+    reports.any(|it| it.is_confirmed)
 }
 
 fn names(peers: &[&PeerView]) -> String {

@@ -18,10 +18,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The peer RPC that forwards a batch of proposals to the leader, with a [`MessageId`].
 pub const METHOD_PROPOSE_ONCE: &str = "propose.once";
-/// The older RPC without a message id. Older servers send it, and it is the fallback for leaders without `propose.once`.
-pub const METHOD_PROPOSE_ALL: &str = "propose.all";
-/// The oldest RPC, which forwards a single proposal.
-pub const METHOD_PROPOSE: &str = "propose";
 
 /// Messages in flight to one leader: few, so that proposals form batches, but more than one, so that the link is never idle.
 const MESSAGES_IN_FLIGHT_MAX: usize = 2;
@@ -33,8 +29,6 @@ const DEDUP_WINDOW: u64 = 1_024;
 /// The timeout of one message, besides the time for its bytes. The leader answers as soon as it is queued. After the timeout, the proposals
 /// are resent under the same ids.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of the single-proposal RPC, which is answered only after the commit.
-const SINGLE_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Cheap to clone; its lanes end with the last clone.
 #[derive(Clone)]
@@ -98,18 +92,10 @@ impl SeenMessages {
     }
 }
 
-/// How far the leader had processed a proposal when it replied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sent {
-    /// The leader has it in its queue.
-    Queued,
-    Committed,
-}
-
 struct Waiting {
     to: Peer,
     encoded: Bytes,
-    reply: oneshot::Sender<Result<Sent, SendFailure>>,
+    reply: oneshot::Sender<Result<(), SendFailure>>,
     _bytes: OwnedSemaphorePermit,
 }
 
@@ -139,10 +125,10 @@ impl From<Result<(), SendError>> for ForwardResult {
     }
 }
 
-impl From<ForwardResult> for Result<Sent, SendFailure> {
+impl From<ForwardResult> for Result<(), SendFailure> {
     fn from(results: ForwardResult) -> Self {
         match results {
-            ForwardResult::Queued => Ok(Sent::Queued),
+            ForwardResult::Queued => Ok(()),
             ForwardResult::Busy => Err(SendFailure::Busy),
             ForwardResult::NoSpace(why) => Err(SendFailure::NoSpace(why)),
             ForwardResult::NotLeader => Err(SendFailure::NoLeader),
@@ -168,8 +154,8 @@ impl Forward {
         seen.is_first(id)
     }
 
-    /// Sends an encoded proposal to the leader of this term. Returns if the proposal was refused, or if a leader of an earlier release
-    /// has committed it. For a queued proposal it never returns, because the caller reads the outcome from the log.
+    /// Sends an encoded proposal to the leader of this term. Returns only if the send has failed, because the caller reads the
+    /// outcome of a queued proposal from the log.
     pub async fn send(&self, term: u64, to: &Peer, encoded: Bytes) -> Result<(), SendFailure> {
         let permit = self
             .bytes
@@ -186,10 +172,8 @@ impl Forward {
         self.lane(term, to.id)
             .try_send(waiting)
             .map_err(|_| SendFailure::Busy)?;
-        match replied.await.unwrap_or(Err(SendFailure::Lost))? {
-            Sent::Committed => Ok(()),
-            Sent::Queued => std::future::pending().await,
-        }
+        replied.await.unwrap_or(Err(SendFailure::Lost))?;
+        std::future::pending().await
     }
 
     fn lane(&self, term: u64, to: NodeId) -> mpsc::Sender<Waiting> {
@@ -258,61 +242,29 @@ async fn run_lane(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Mes
     }
 }
 
-/// Sends a batch with the newest RPC that the leader supports. Returns one result per proposal, in order.
+/// Returns for each proposal, in order, whether the leader has queued it.
 async fn send_batch(
     node: &Node,
     to: &Peer,
     id: MessageId,
     proposals: Vec<Bytes>,
-) -> Vec<Result<Sent, SendFailure>> {
+) -> Vec<Result<(), SendFailure>> {
     let count = proposals.len();
     let len: usize = proposals.iter().map(Bytes::len).sum();
     let timeout = FORWARD_TIMEOUT + raft::transfer_time(len);
     let message = encode_large(&(id, &proposals), len).into();
-    let mut answer = node.call(to, METHOD_PROPOSE_ONCE, message, timeout).await;
-    if is_unknown_method(&answer) {
-        let message = encode_large(&proposals, len).into();
-        answer = node.call(to, METHOD_PROPOSE_ALL, message, timeout).await;
-    }
-    match answer {
+
+    match node.call(to, METHOD_PROPOSE_ONCE, message, timeout).await {
         Ok(answer) => match decode::<Vec<ForwardResult>>(&answer) {
             Ok(results) if results.len() == count => results.into_iter().map(Into::into).collect(),
             Ok(_) | Err(_) => (0..count).map(|_| Err(SendFailure::Lost)).collect(),
         },
-        Err(_) if is_unknown_method(&answer) => {
-            let each = proposals
-                .into_iter()
-                .map(|proposal| send_single(node, to, proposal));
-            futures::future::join_all(each).await
-        }
         Err(error) => (0..count).map(|_| Err(failure(error.clone()))).collect(),
     }
 }
 
-fn is_unknown_method(answer: &Result<Bytes, NetworkError>) -> bool {
-    let unknown = RefusalCode::UnknownMethod;
-    matches!(answer, Err(NetworkError::Refused { code, .. }) if *code == unknown)
-}
-
-/// Sends one proposal to a leader of an older release, which answers after the commit.
-async fn send_single(node: &Node, to: &Peer, proposal: Bytes) -> Result<Sent, SendFailure> {
-    let answer = node
-        .call(to, METHOD_PROPOSE, proposal, SINGLE_PROPOSAL_TIMEOUT)
-        .await;
-    answer.map(|_| Sent::Committed).map_err(failure)
-}
-
 fn failure(error: NetworkError) -> SendFailure {
     match error {
-        NetworkError::Refused {
-            code: RefusalCode::Busy,
-            ..
-        } => SendFailure::Busy,
-        NetworkError::Refused {
-            code: RefusalCode::NoSpace,
-            message,
-            ..
-        } => SendFailure::NoSpace(message),
         NetworkError::Refused {
             code: RefusalCode::Unavailable,
             ..
@@ -323,43 +275,38 @@ fn failure(error: NetworkError) -> SendFailure {
     }
 }
 
-/// The leader's handler of the forwarding RPCs. It checks each proposal's size and encoding first, so that every log entry can be applied.
+/// The leader's handler of the forwarding RPC. It checks each proposal's size and encoding first, so that every log entry can be applied.
 impl Replica {
-    pub async fn forwarded(&self, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
-        if method == METHOD_PROPOSE {
-            let proposal = decode_proposal(&body)?;
-            let submitted = self.queue().submit(&proposal, body).await;
-            return submitted.map(|()| Bytes::new()).map_err(refusal);
-        }
-        let (id, proposals): (Option<MessageId>, Vec<Bytes>) = if method == METHOD_PROPOSE_ONCE {
-            let (id, proposals) = decode(&body).map_err(|error| invalid(error.to_string()))?;
-            (Some(id), proposals)
-        } else {
-            let proposals = decode(&body).map_err(|error| invalid(error.to_string()))?;
-            (None, proposals)
-        };
+    pub fn forwarded(&self, body: &[u8]) -> Result<Bytes, Refusal> {
+        let (id, proposals): (MessageId, Vec<Bytes>) =
+            decode(body).map_err(|error| invalid(error.to_string()))?;
         if proposals.len() > Entry::MAX_PROPOSALS {
             let (count, limit) = (proposals.len(), Entry::MAX_PROPOSALS);
             return Err(invalid(format!(
                 "the message has {count} proposals, over the limit of {limit}"
             )));
         }
+
         let led = self.node().term_and_leader();
-        let leads = led.filter(|(_, leader)| leader.id == self.node().id());
-        let Some((term, _)) = leads else {
-            return Err(refusal(SendError::NotLeader));
-        };
-        if id.is_some_and(|id| id.term != term) {
-            return Err(refusal(SendError::NotLeader));
+        if !led.is_some_and(|(term, leader)| term == id.term && leader.id == self.node().id()) {
+            return Err(Refusal::new(
+                RefusalCode::Unavailable,
+                "this server is not the leader",
+            ));
         }
+
         let proposals: Vec<(Proposal, Bytes)> = proposals
             .into_iter()
             .map(|encoded| Ok((decode_proposal(&encoded)?, encoded)))
             .collect::<Result<_, Refusal>>()?;
-        if id.is_some_and(|id| !self.forward().is_first(id)) {
+        if !self.forward().is_first(id) {
             // A duplicate. The sender has the first reply, or will retry.
-            return Err(refusal(SendError::Unknown));
+            return Err(Refusal::new(
+                RefusalCode::Failed,
+                "the message is a duplicate",
+            ));
         }
+
         let results: Vec<ForwardResult> = proposals
             .into_iter()
             .map(|(proposal, encoded)| self.queue().push(&proposal, encoded, None).into())
@@ -376,20 +323,6 @@ fn decode_proposal(encoded: &Bytes) -> Result<Proposal, Refusal> {
         )));
     }
     decode_shared(encoded).map_err(|error| invalid(error.to_string()))
-}
-
-fn refusal(error: SendError) -> Refusal {
-    match error {
-        SendError::Full => Refusal::new(RefusalCode::Busy, "the proposal queue is full"),
-        SendError::NoSpace(why) => Refusal::new(RefusalCode::NoSpace, &*why),
-        SendError::NotLeader => {
-            Refusal::new(RefusalCode::Unavailable, "this server is not the leader")
-        }
-        SendError::Unknown => Refusal::new(
-            RefusalCode::Failed,
-            "leadership was lost while the proposal was in flight",
-        ),
-    }
 }
 
 fn invalid(why: String) -> Refusal {

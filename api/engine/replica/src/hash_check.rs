@@ -6,20 +6,12 @@
 use crate::Replica;
 use crate::divergence::has_diverged;
 use crate::report::Report;
-use bytes::Bytes;
-use eventstore::{Digest, decode, encode};
+use eventstore::Digest;
 use eventstore_disk::{Recorded, Store};
-use futures::future::join_all;
 use raft::{PeerView, how_to_rebuild};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
-
-/// The peer RPC that returns a server's digest at a revision. Only releases before 0.5 need it.
-pub const METHOD_DIGEST: &str = "digest";
-
-const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The last revision and the digest of the event that contains a given revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -56,12 +48,6 @@ enum Verdict {
     Diverged(String),
 }
 
-/// Handles the digest RPC.
-pub fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, eventstore::CodecError> {
-    let revision: u64 = decode(body)?;
-    Ok(encode(&digest_at(replica.store(), revision)).into())
-}
-
 /// `None` if the revision is not applied yet, pruned or unreadable.
 pub(crate) fn digest_at(store: &Store, revision: u64) -> Option<RevisionDigest> {
     let event = store.recorded_at(revision).ok()??;
@@ -69,19 +55,13 @@ pub(crate) fn digest_at(store: &Store, revision: u64) -> Option<RevisionDigest> 
 }
 
 /// The peer's digest at `revision`, which this server has asked for in the last round.
-async fn digest_of(replica: &Replica, peer: &PeerView, revision: u64) -> Option<RevisionDigest> {
-    if peer.report.is_some() || !peer.is_heard {
-        let answer = Report::of(peer)?.answer?;
-        return (answer.asked == revision).then_some(answer.digest);
-    }
-    let request = encode(&revision).into();
-    let node = replica.node();
-    let call = node.call(&peer.member.peer, METHOD_DIGEST, request, RPC_TIMEOUT);
-    decode(&call.await.ok()?).ok()?
+fn digest_of(peer: &PeerView, revision: u64) -> Option<RevisionDigest> {
+    let answer = Report::of(peer)?.answer?;
+    (answer.asked == revision).then_some(answer.digest)
 }
 
 /// Compares the digests of the round that has ended, and asks for the current revision. Most servers will have it by the next round.
-pub(crate) async fn check(replica: &Replica, peers: &[PeerView]) {
+pub(crate) fn check(replica: &Replica, peers: &[PeerView]) {
     let asked = &replica.reports().asked;
     let revision = asked.swap(replica.view().revision, Ordering::Relaxed);
     let own = digest_at(replica.store(), revision);
@@ -92,11 +72,10 @@ pub(crate) async fn check(replica: &Replica, peers: &[PeerView]) {
     let voters = members.iter().filter(|member| member.voter).count();
     let others = peers.iter().filter(|it| it.member.voter);
     let is_voter = others.clone().count() < voters;
-    let digests = others.filter(|it| !has_diverged(it)).map(async |peer| {
-        let digest = digest_of(replica, peer, revision).await;
-        (peer.member.peer.name.clone(), digest)
-    });
-    let answers = join_all(digests).await;
+    let answers: Vec<_> = others
+        .filter(|it| !has_diverged(it))
+        .map(|peer| (peer.member.peer.name.clone(), digest_of(peer, revision)))
+        .collect();
     let verdict = judge(replica.name(), own, &answers, voters, is_voter);
     let comparisons = replica.comparisons();
     let mut compared = comparisons.lock();

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use seams::{ByteStream, Handler, Peer, PeerIdentity, Refusal, RefusalCode};
+use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -50,20 +50,9 @@ pub async fn ask_peers(
     method: &'static str,
     body: Bytes,
 ) -> Vec<(String, Bytes)> {
-    let peers = replica.node().peers().into_iter();
-    let peers = Vec::from_iter(peers.map(|it| it.member.peer));
-    ask_some(replica, &peers, method, body).await
-}
-
-/// The same for some of the members.
-pub async fn ask_some(
-    replica: &Replica,
-    peers: &[Peer],
-    method: &'static str,
-    body: Bytes,
-) -> Vec<(String, Bytes)> {
+    let peers = replica.node().peers();
     let mut calls = Vec::new();
-    for peer in peers {
+    for peer in peers.iter().map(|it| &it.member.peer) {
         let call = replica.node().call(peer, method, body.clone(), TIMEOUT);
         calls.push(async move { Some((peer.name.clone(), call.await.ok()?)) });
     }

@@ -20,7 +20,7 @@ pub struct PeerHealth {
     pub is_reached: Option<bool>,
     /// Whether it has called this server, or answered it, in the last few seconds.
     pub is_heard: bool,
-    /// The members that its own calls do not reach. None if it is not heard, or is of a release before 0.5.
+    /// The members that its own calls do not reach. None if it is not heard.
     pub unreached: Option<BTreeSet<u64>>,
     /// False if it has diverged from this server, or one of the two is held back because its ancestry cannot be proved.
     pub shares_history: bool,
@@ -62,11 +62,6 @@ impl Replica {
     }
 }
 
-/// For a peer whose report lacks a fact: whether it would answer a poll. A diverged one answers only the exchange.
-pub(crate) fn needs_poll(peer: &PeerView) -> bool {
-    peer.is_heard && peer.is_reached != Some(false) && !divergence::has_diverged(peer)
-}
-
 /// Never returns.
 pub(crate) async fn run(replica: Replica) {
     let mut rounds = replica.node().watch_rounds();
@@ -79,8 +74,8 @@ pub(crate) async fn run(replica: Replica) {
         }
         let peers = replica.node().peers();
         divergence.check(&replica, &peers).await;
-        progress::observe(&replica, &peers).await;
-        hash_check::check(&replica, &peers).await;
+        progress::observe(&replica, &peers);
+        hash_check::check(&replica, &peers);
         handover.check(&replica, &peers).await;
     }
 }

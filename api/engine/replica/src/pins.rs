@@ -114,8 +114,8 @@ pub async fn segment_after(
     replica.store().segment_for(format, after, max_bytes)
 }
 
-/// Pins a revision on the leader, as a best effort. Without a leader no horizon moves anyway. If the leader is too old to support
-/// pins, the backup's reads fail once the revision is pruned.
+/// Pins a revision on the leader, as a best effort. Without a leader no horizon moves anyway. If the call fails, the
+/// backup's reads fail once the revision is pruned.
 pub async fn pin(replica: &Replica, revision: u64) {
     let Some((_, leader)) = replica.node().term_and_leader() else {
         return;

@@ -7,21 +7,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::future::join_all;
 use raft::{MemberProgress, NodeId, PeerView, ReplicationStatus};
 use tokio::time::Instant;
 
-use crate::health::{self, Answer};
-use crate::peers::needs_poll;
+use crate::Replica;
 use crate::report::State;
-use crate::{METHOD_REPLICATION_STATUS, Replica};
 
 /// How far a member may be behind the leader's log.
 const LAG_ALLOWED: Duration = Duration::from_secs(10);
 /// A member that lacks entries is reported once it has stored nothing for this long. The largest entry takes 40 s at 2 Mbit/s.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
-const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether a member would store a new entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +67,7 @@ pub(crate) struct Tracker(Mutex<Observed>);
 #[derive(Default)]
 struct Observed {
     term: TermProgress,
-    /// As of the last round. It bridges a report that has come without its state, and covers releases before 0.6.
+    /// The last report of each member that is still heard. It bridges a report that has come without its state.
     is_low_on_space: BTreeMap<NodeId, bool>,
     /// As of the last round with a leader.
     has_caught_up: bool,
@@ -179,17 +174,18 @@ impl Tracker {
 }
 
 /// Records the results of one round of the exchange.
-pub(crate) async fn observe(replica: &Replica, peers: &[PeerView]) {
+pub(crate) fn observe(replica: &Replica, peers: &[PeerView]) {
     let term = replica.node().status().term;
-    let spaces = join_all(peers.iter().map(|peer| is_low_on_space(replica, peer)));
-    let (replication, spaces) = tokio::join!(replication(replica, peers), spaces);
+    let replication = replication(replica, peers);
 
     let mut observed = replica.0.progress.lock();
-    let ids = peers.iter().map(|it| it.member.peer.id);
-    observed.is_low_on_space = ids
-        .zip(spaces)
-        .filter_map(|(id, is_low)| Some((id, is_low?)))
-        .collect();
+    let spaces = peers.iter().filter(|it| it.is_heard).filter_map(|peer| {
+        let id = peer.member.peer.id;
+        let reported = State::of(peer).map(|it| it.health.low_on_space);
+        let last = observed.is_low_on_space.get(&id).copied();
+        Some((id, reported.or(last)?))
+    });
+    observed.is_low_on_space = spaces.collect();
     observed.term.record(term, replication);
     if let Some(oldest) = observed.term.ends.front() {
         observed.has_caught_up = replica.store().position().index >= oldest.index;
@@ -216,7 +212,7 @@ pub(crate) async fn observe(replica: &Replica, peers: &[PeerView]) {
 }
 
 /// The present leader's view of the members.
-async fn replication(replica: &Replica, peers: &[PeerView]) -> Option<ReplicationStatus> {
+fn replication(replica: &Replica, peers: &[PeerView]) -> Option<ReplicationStatus> {
     let node = replica.node();
     let (_, leader) = node.term_and_leader()?;
     if leader.id == node.id() {
@@ -224,30 +220,7 @@ async fn replication(replica: &Replica, peers: &[PeerView]) -> Option<Replicatio
     }
 
     let peer = peers.iter().find(|it| it.member.peer.id == leader.id)?;
-    match State::of(peer) {
-        Some(state) => state.replication,
-        None if needs_poll(peer) => {
-            let call = node.call(
-                &leader,
-                METHOD_REPLICATION_STATUS,
-                Bytes::new(),
-                POLL_TIMEOUT,
-            );
-            eventstore::decode(&call.await.ok()?).ok()
-        }
-        None => None,
-    }
-}
-
-async fn is_low_on_space(replica: &Replica, peer: &PeerView) -> Option<bool> {
-    match State::of(peer) {
-        Some(state) => Some(state.health.low_on_space),
-        None if needs_poll(peer) => match health::poll(replica, &peer.member.peer).await {
-            Answer::Known(health) => Some(health.low_on_space),
-            Answer::OldRelease | Answer::Silent => None,
-        },
-        None => None,
-    }
+    State::of(peer)?.replication
 }
 
 impl Replica {

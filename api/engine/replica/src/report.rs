@@ -37,7 +37,7 @@ pub(crate) struct Report {
     pub(crate) is_fenced: bool,
     /// A majority has just confirmed a read of the sender. It checks that only while it knows of a diverged member.
     pub(crate) is_confirmed: bool,
-    /// None from a release before 0.6, which answers polls for these facts.
+    /// None until the sender's replica has started.
     pub(crate) state: Option<State>,
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// None if the peer is silent, has diverged, or is of a release before 0.6.
+    /// None if the peer is silent, has diverged, or is starting, or if its disk was too slow for a report.
     pub(crate) fn of(peer: &PeerView) -> Option<Self> {
         if peer.ancestry == Some(raft::Ancestry::Diverged) {
             return None;
@@ -81,7 +81,7 @@ pub(crate) struct Answer {
 }
 
 impl Report {
-    /// None if the peer is silent, or of a release before 0.5.
+    /// None if the peer is silent, or its disk was too slow for a report.
     pub(crate) fn of(peer: &PeerView) -> Option<Self> {
         Self::read(peer.report.as_ref()?)
     }

@@ -364,9 +364,9 @@ mod tests {
             ("this server has diverged", "f d d", "|23|1|123||"),
             ("a member answers no heartbeat", "- - s", "3|12||123||"),
             ("just after a start", "- nx nx", "||123|1||"),
-            ("one member is of an earlier release", "- - ?", "3||12|123||"),
-            ("both are", "- ? ?", "||123|123||"),
-            ("an earlier release may reach the third", "3 ? x", "|2|13|12||1>3"),
+            ("one member has not reported its links", "- - ?", "3||12|123||"),
+            ("neither has", "- ? ?", "||123|123||"),
+            ("a member without a report may reach the third", "3 ? x", "|2|13|12||1>3"),
         ];
         for (case, members, expected) in rows {
             let found = view(members);

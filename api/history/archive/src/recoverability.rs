@@ -6,19 +6,15 @@ use crate::SharedStatus;
 use crate::recovery_key::{Keeper, NeededKey, Record, RecoveryKey, Sources};
 use crate::reports::Proof;
 use crate::uncollected::Uncollected;
-use bytes::Bytes;
 use eventstore::{Time, VERSION_RECOVERY, View};
 use protocol::{RecoveryProof, RecoveryStatus, RecoveryWarning};
 use replica::Replica;
-use replica::peer_calls::{ask_some, serve_peers};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The section of the exchange with a server's own [`RecoveryStatus`].
 const SECTION: &str = "recovery";
-/// Returns the same as JSON, for releases before 0.6.
-const METHOD_STATUS: &str = "recovery-status";
 const INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct Recoverability {
@@ -26,27 +22,20 @@ pub struct Recoverability {
     archiving: SharedStatus,
     pub keeper: Arc<Keeper>,
     uncollected: Uncollected,
-    /// The answers of older releases to the last poll, by name.
-    polled: Mutex<BTreeMap<String, RecoveryStatus>>,
 }
 
 impl Recoverability {
     pub fn new(replica: &Replica, archiving: SharedStatus, sources: Sources) -> Arc<Self> {
         let keeper = Keeper::new(replica, sources);
-        let this = Arc::new(Self {
+        Arc::new(Self {
             replica: replica.clone(),
             archiving,
             uncollected: Uncollected::new(replica, &keeper),
             keeper,
-            polled: Mutex::default(),
-        });
-        serve_peers(replica, METHOD_STATUS, &this, |this, _| {
-            serde_json::to_vec(&this.own()).unwrap_or_default().into()
-        });
-        this
+        })
     }
 
-    /// Publishes this server's status, polls the older servers, and logs each lost key file once. Never returns.
+    /// Publishes this server's status, and logs each lost key file once. Never returns.
     pub async fn run(self: Arc<Self>) {
         let mut logged = Vec::new();
         loop {
@@ -59,12 +48,6 @@ impl Recoverability {
 
             self.uncollected.publish();
             self.replica.publish(SECTION, &self.own());
-            let older = self.replica.sections::<RecoveryStatus>(SECTION).older;
-            let answers = ask_some(&self.replica, &older, METHOD_STATUS, Bytes::new()).await;
-            let parse =
-                |(name, json): (String, Bytes)| Some((name, serde_json::from_slice(&json).ok()?));
-            let answers = answers.into_iter().filter_map(parse).collect();
-            *self.polled.lock().unwrap_or_else(PoisonError::into_inner) = answers;
         }
     }
 
@@ -99,13 +82,7 @@ impl Recoverability {
 
     /// The statuses of the peers that answer, by name.
     fn peers(&self) -> BTreeMap<String, RecoveryStatus> {
-        let mut peers = self
-            .polled
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
-        peers.extend(self.replica.sections(SECTION).received);
-        peers
+        BTreeMap::from_iter(self.replica.sections(SECTION))
     }
 
     fn own(&self) -> RecoveryStatus {

@@ -26,8 +26,7 @@ pub(super) struct Assignment {
     pub branch: Option<String>,
     /// The end of the leader's last complete pass.
     pub archived: Option<u64>,
-    /// The leader changes no event file before this revision. Release 0.4 may change any.
-    #[serde(default)]
+    /// The leader changes no event file before this revision.
     pub list_from: u64,
 }
 
@@ -54,8 +53,7 @@ pub(super) struct Finding {
     /// None: the damage is in the way of a recovery.
     pub proof: Option<Proof>,
     pub damage: Option<Damage>,
-    /// Oldest first. A release before 0.6 reports none.
-    #[serde(default)]
+    /// Oldest first.
     pub gaps: Vec<Gap>,
 }
 

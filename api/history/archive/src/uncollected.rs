@@ -83,7 +83,7 @@ impl Uncollected {
         reports.retain(|name, _| view.level < VERSION_KEY_CUSTODY && self.keeper.is_member(name));
         let older = peers.iter().map(|(name, it)| (name.clone(), of_older(it)));
         reports.extend(older);
-        reports.extend(self.replica.sections::<Report>(SECTION).received);
+        reports.extend(self.replica.sections::<Report>(SECTION));
 
         let mut current = reports.iter().filter(|(_, it)| it.key_id == key_id);
         current.find_map(|(name, report)| Some(on_server(name, report.file.as_ref()?)))

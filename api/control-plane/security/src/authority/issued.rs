@@ -30,7 +30,7 @@ pub struct Issued {
     /// Unix milliseconds. `notBefore` if the serial number does not tell.
     pub issued_ms: i64,
     pub ends_s: i64,
-    /// Its addresses and DNS names. A server of an earlier release reports none.
+    /// Its addresses and DNS names.
     pub hosts: Vec<String>,
 }
 

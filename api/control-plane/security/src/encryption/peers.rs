@@ -127,10 +127,6 @@ async fn ask(
 ) -> Result<Bytes, String> {
     let answered = keeper.replica.node().call(peer, method, body, limit).await;
     answered.map_err(|error| match error {
-        NetworkError::Refused {
-            code: RefusalCode::UnknownMethod,
-            ..
-        } => "it runs a release that cannot encrypt Secrets".to_owned(),
         NetworkError::Refused { message, .. } => message,
         other => other.to_string(),
     })

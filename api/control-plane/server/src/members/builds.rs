@@ -7,7 +7,7 @@ use replica::Replica;
 use seams::Peer;
 use std::time::Duration;
 
-/// Returns a [`Build`] as JSON. Servers before 0.3 refuse it.
+/// Returns a [`Build`] as JSON.
 pub(crate) const METHOD_BUILD: &str = "build";
 const TIMEOUT: Duration = Duration::from_secs(1);
 

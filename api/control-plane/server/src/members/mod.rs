@@ -7,7 +7,6 @@ pub(crate) mod builds;
 mod certificates;
 mod join;
 mod last_holder;
-pub(crate) mod reachability;
 mod revocations;
 mod settings;
 mod tokens;

@@ -154,10 +154,6 @@ fn ensure_majority(
             let certificate = report.certificate.as_ref();
             certificate.is_none_or(|certificate| list.find(certificate).is_none())
         }
-        Answer::EarlierRelease => {
-            let target = Target::Server(member.name.clone());
-            list.of_target(&target).is_none()
-        }
         Answer::Unreachable => false,
     };
     let (revoked, others): (Vec<&Member>, Vec<&Member>) = voters
@@ -201,9 +197,6 @@ fn warnings(servers: &[String], members: &[Member]) -> Vec<String> {
                 "{name} is still a member: run 'reckon member remove {name}', or give it a new key and certificate"
             )),
             Answer::Report(_) => None,
-            Answer::EarlierRelease => Some(format!(
-                "{name} runs a release without revocation, and accepts the certificate until it is upgraded"
-            )),
             Answer::Unreachable => Some(format!(
                 "{name} did not answer, and accepts the certificate until it has caught up"
             )),
@@ -219,12 +212,11 @@ mod tests {
 
     #[test]
     fn a_majority_of_working_voters_must_remain() {
-        // Members a, b, …: working, of an earlier release, down, or a learner. Whether a may be revoked.
+        // Members a, b, …: working, down, or a learner. Whether a may be revoked.
         for (states, allowed) in [
             ("w", false),
             ("ww", false),
             ("www", true),
-            ("wwe", true),
             ("dww", true),
             ("wwd", false),
             ("wwl", false),
@@ -236,7 +228,6 @@ mod tests {
                 is_voter: state != 'l',
                 answer: match state {
                     'd' => Answer::Unreachable,
-                    'e' => Answer::EarlierRelease,
                     _ => Answer::Report(Report::default()),
                 },
             };

@@ -7,7 +7,6 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use replica::{Replica, Topic};
-use seams::{NetworkError, RefusalCode};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -97,22 +96,11 @@ impl Occupant {
 
     /// None: no server of this CA has answered.
     async fn is_own(&self) -> Option<bool> {
-        let is_own = match greeting::exchange(
-            &self.replica,
-            &Greeting::of(&self.replica),
-            &greeting::holder_of(self.address),
-            TIMEOUT,
-        )
-        .await
-        {
-            Ok(theirs) => theirs.is_same_cluster(&Greeting::of(&self.replica)),
-            // An earlier release says so only to a member.
-            Err(NetworkError::Refused {
-                code: RefusalCode::UnknownMethod,
-                ..
-            }) => true,
-            Err(_) => return None,
-        };
+        let own = Greeting::of(&self.replica);
+        let holder = greeting::holder_of(self.address);
+        let theirs = greeting::exchange(&self.replica, &own, &holder, TIMEOUT).await;
+
+        let is_own = theirs.ok()?.is_same_cluster(&Greeting::of(&self.replica));
         *self.own.lock().unwrap_or_else(PoisonError::into_inner) = is_own.then(Instant::now);
         Some(is_own)
     }

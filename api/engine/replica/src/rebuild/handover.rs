@@ -3,7 +3,7 @@
 //! A damaged leader is better than none. So a damaged server campaigns again when no healthy voter answers, or none gets elected.
 
 use crate::Replica;
-use crate::health::{self, Answer, Health};
+use crate::health::{self, Health};
 use raft::{NodeId, TransferError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -56,14 +56,9 @@ async fn while_damaged(replica: &Replica) {
     }
 }
 
-/// A leader that is low on disk space rejects users' writes, which is worse than damage. A server of an earlier release is assumed to be
-/// healthy.
-fn is_better_leader(answer: &Answer, own: &Health) -> bool {
-    match answer {
-        Answer::Known(it) => !it.damaged && !it.fenced && (!it.low_on_space || own.low_on_space),
-        Answer::OldRelease => true,
-        Answer::Silent => false,
-    }
+/// A leader that is low on disk space rejects users' writes, which is worse than damage.
+fn is_better_leader(other: &Option<Health>, own: &Health) -> bool {
+    other.is_some_and(|it| !it.damaged && !it.fenced && (!it.low_on_space || own.low_on_space))
 }
 
 /// If this server leads, transfers leadership to the first of `healthy` that has the log up to `last_log`. One that lags may be waiting
@@ -114,13 +109,12 @@ mod tests {
         };
         // (the other's answer, whether this server is low on space, expected)
         for (answer, low_on_space, expected) in [
-            (Answer::Known(health(false, false, false)), false, true),
-            (Answer::Known(health(true, false, false)), false, false),
-            (Answer::Known(health(false, true, false)), false, false),
-            (Answer::Known(health(false, false, true)), false, false),
-            (Answer::Known(health(false, false, true)), true, true),
-            (Answer::OldRelease, false, true),
-            (Answer::Silent, false, false),
+            (Some(health(false, false, false)), false, true),
+            (Some(health(true, false, false)), false, false),
+            (Some(health(false, true, false)), false, false),
+            (Some(health(false, false, true)), false, false),
+            (Some(health(false, false, true)), true, true),
+            (None, false, false),
         ] {
             let own = health(true, false, low_on_space);
             assert_eq!(is_better_leader(&answer, &own), expected, "{answer:?}");

@@ -1,7 +1,7 @@
 //! Decides from which member a damaged server copies its state, or why it cannot yet.
 
 use crate::damage::RECOVER_FROM_BACKUP;
-use crate::health::{Answer, Health};
+use crate::health::Health;
 use raft::{LAG_MAX, Member, NodeId, how_to_rebuild};
 use seams::Peer;
 
@@ -17,7 +17,10 @@ pub(super) struct Situation<'a> {
 }
 
 /// The donor, or the obstacle and what to do about it.
-pub(super) fn choose(situation: &Situation, others: &[(Member, Answer)]) -> Result<Peer, String> {
+pub(super) fn choose(
+    situation: &Situation,
+    others: &[(Member, Option<Health>)],
+) -> Result<Peer, String> {
     let Situation { name, own, .. } = situation;
     if own.fenced {
         return Err(format!(
@@ -39,7 +42,7 @@ pub(super) fn choose(situation: &Situation, others: &[(Member, Answer)]) -> Resu
     donors.sort_by_key(|(peer, health)| (health.low_on_space, Some(peer.id) == situation.leader));
     let (donor, health) = donors[situation.failures % donors.len()];
     check_space(name, health.state_bytes, situation.spare_bytes)?;
-    let is_rebuilding = |answer: &Answer| matches!(answer, Answer::Known(it) if it.rebuilding);
+    let is_rebuilding = |answer: &Option<Health>| answer.is_some_and(|it| it.rebuilding);
     match others.iter().find(|(_, answer)| is_rebuilding(answer)) {
         Some((other, _)) => Err(format!("{} is rebuilding first", other.peer.name)),
         None => Ok(donor.clone()),
@@ -59,33 +62,25 @@ pub(super) fn check_space(name: &str, needed: u64, spare: u64) -> Result<(), Str
     ))
 }
 
-fn as_donor(answer: &Answer, own: &Health) -> Result<Health, &'static str> {
+fn as_donor(answer: &Option<Health>, own: &Health) -> Result<Health, &'static str> {
     match answer {
-        Answer::Silent => Err("does not answer"),
-        Answer::OldRelease => Err("runs an earlier release"),
-        Answer::Known(it) if it.damaged => Err("is damaged"),
-        Answer::Known(it) if it.fenced => Err("is fenced"),
-        Answer::Known(it)
-            if it.applied == 0 || own.applied.saturating_sub(it.applied) > LAG_MAX =>
-        {
+        None => Err("does not answer"),
+        Some(it) if it.damaged => Err("is damaged"),
+        Some(it) if it.fenced => Err("is fenced"),
+        Some(it) if it.applied == 0 || own.applied.saturating_sub(it.applied) > LAG_MAX => {
             Err("is behind")
         }
-        Answer::Known(it) => Ok(*it),
+        Some(it) => Ok(*it),
     }
 }
 
-fn no_donor(name: &str, others: &[(Member, Answer)], unfit: &str) -> String {
+fn no_donor(name: &str, others: &[(Member, Option<Health>)], unfit: &str) -> String {
     if others.is_empty() {
         return format!("it is the only server. To repair it, {RECOVER_FROM_BACKUP}");
     }
-    let remedy = if others.iter().any(|(_, it)| *it == Answer::OldRelease) {
-        format!("Upgrade the other servers, or {}", how_to_rebuild(name))
-    } else {
-        format!(
-            "Do not remove it. Bring a healthy server back; if there is none, {RECOVER_FROM_BACKUP}"
-        )
-    };
-    format!("no healthy server can send a copy ({unfit}). {remedy}")
+    format!(
+        "no healthy server can send a copy ({unfit}). Do not remove it. Bring a healthy server back; if there is none, {RECOVER_FROM_BACKUP}"
+    )
 }
 
 #[cfg(test)]
@@ -125,9 +120,8 @@ mod tests {
                 address: String::new(),
             };
             let answer = match word {
-                "old" => Answer::OldRelease,
-                "silent" => Answer::Silent,
-                word => Answer::Known(health(word)),
+                "silent" => None,
+                word => Some(health(word)),
             };
             (Member { peer, voter: true }, answer)
         });
@@ -149,7 +143,7 @@ mod tests {
             ("healthy healthy", 1, "from s2"),
             ("healthy full", 0, "from s2"),
             ("healthy damaged", 1, "from s2"),
-            ("old healthy", 0, "from s3"),
+            ("silent healthy", 0, "from s3"),
             ("healthy rebuilding", 0, "s3 is rebuilding first"),
             ("large", 0, "needs 101 MiB of disk space, and only 100 MiB"),
             ("", 0, "only server. To repair it, restore a backup"),
@@ -162,11 +156,6 @@ mod tests {
                 "fenced behind",
                 0,
                 "(s2 is fenced, s3 is behind). Do not remove",
-            ),
-            (
-                "old damaged",
-                0,
-                "(s2 runs an earlier release, s3 is damaged). Upgrade",
             ),
         ] {
             let decided = decide("damaged", others, failures);

@@ -24,7 +24,7 @@ pub fn answer(replica: &Replica) -> Bytes {
     encode(&reply).into()
 }
 
-/// `None` from a server that is down or of an earlier release.
+/// `None` from a server that does not answer.
 async fn ask(replica: &Replica, peer: &Peer) -> Option<Reply> {
     let node = replica.node();
     let reply = node.call(peer, METHOD_RETENTION, Bytes::new(), RPC_TIMEOUT);

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use apiserver::registry::outbound;
 use replica::Replica;
-use replica::peer_calls::{ask_some, serve_peers};
-use replica::sections::Sections;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -16,8 +14,6 @@ use crate::reports::{Assignment, Report};
 use crate::status::{ArchiveStatus, LeaderStatus, ask_leader, record_leader_status, update};
 
 const SECTION: &str = "archive";
-/// For releases before 0.6. It takes an [`Assignment`], and returns a [`Report`], both as JSON.
-const METHOD: &str = "archive-report";
 const FOLLOW_TICKS: u32 = 5;
 
 /// One server's part in the archive. A wire format.
@@ -57,10 +53,10 @@ pub(super) async fn follow(context: &Context) {
     }
 }
 
-/// A leader without a section is asked: it is of an older release, has just started, or has no archive.
+/// A leader without a section is asked: it has just started, or has no archive.
 async fn leader_status(replica: &Replica) -> Option<(String, LeaderStatus)> {
     let (_, leader) = replica.node().term_and_leader()?;
-    let mut sections = replica.sections::<Section>(SECTION).received.into_iter();
+    let mut sections = replica.sections::<Section>(SECTION).into_iter();
     match sections.find(|(name, _)| *name == leader.name) {
         Some((name, section)) => Some((name, Some((section.report.url, section.revision)))),
         None => ask_leader(replica).await,
@@ -72,22 +68,14 @@ pub(super) async fn assign(context: &Context) {
     let Context {
         replica, shared, ..
     } = context;
-    serve_peers(replica, METHOD, shared, |shared, json| {
-        let assignment = serde_json::from_slice(json).ok();
-        let report = assignment.map(|assignment| update(shared, |it| accept(it, assignment)));
-        serde_json::to_vec(&report).unwrap_or_default().into()
-    });
     loop {
         sleep(context.tick).await;
         let sections = replica.sections::<Section>(SECTION);
-        let processes = sections
-            .received
-            .iter()
-            .map(|(name, it)| (name.clone(), it.process));
+        let processes = sections.iter().map(|(name, it)| (name.clone(), it.process));
         update(shared, |it| it.reports.leaders.extend(processes));
 
         if is_archiver(replica) {
-            lead(context, sections).await;
+            lead(context, sections);
         } else {
             take_assignment(context, sections);
         }
@@ -102,7 +90,7 @@ pub(super) async fn assign(context: &Context) {
     }
 }
 
-async fn lead(context: &Context, sections: Sections<Section>) {
+fn lead(context: &Context, sections: Vec<(String, Section)>) {
     let Context {
         replica, shared, ..
     } = context;
@@ -120,7 +108,7 @@ async fn lead(context: &Context, sections: Sections<Section>) {
     update(shared, |it| it.reports.accept(assignment.clone()));
 
     let mut reports = BTreeMap::new();
-    for (name, section) in sections.received {
+    for (name, section) in sections {
         if section
             .assignment
             .is_some_and(|it| it.is_about(&assignment))
@@ -128,22 +116,16 @@ async fn lead(context: &Context, sections: Sections<Section>) {
             reports.insert(name, section.report);
         }
     }
-    let json = serde_json::to_vec(&assignment).unwrap_or_default();
-    for (name, json) in ask_some(replica, &sections.older, METHOD, json.into()).await {
-        if let Ok(report) = serde_json::from_slice(&json) {
-            reports.insert(name, report);
-        }
-    }
     update(shared, |it| it.reports.record(reports, &assignment));
 }
 
-fn take_assignment(context: &Context, sections: Sections<Section>) {
+fn take_assignment(context: &Context, sections: Vec<(String, Section)>) {
     let leader = context
         .replica
         .node()
         .term_and_leader()
         .map(|(_, it)| it.name);
-    let mut sections = sections.received.into_iter();
+    let mut sections = sections.into_iter();
     let of_leader = sections.find(|(name, _)| Some(name) == leader.as_ref());
     // A new leader's section may still have its predecessor's assignment.
     let assignment = of_leader.and_then(|(name, it)| it.assignment.filter(|it| it.leader == name));
@@ -155,11 +137,6 @@ fn take_assignment(context: &Context, sections: Sections<Section>) {
             it.reports.accept(assignment);
         }
     });
-}
-
-fn accept(status: &mut ArchiveStatus, assignment: Assignment) -> Report {
-    status.reports.accept(assignment);
-    own_report(status)
 }
 
 fn own_report(status: &ArchiveStatus) -> Report {

@@ -1,7 +1,7 @@
 //! Asks the servers which keys they have, before a removal or a new recovery key could cost the last copy.
 
-use super::keeper::{METHOD_FETCH, METHOD_KEYS};
-use super::{BundleEntry, Keeper, NeededKey, Record};
+use super::keeper::METHOD_KEYS;
+use super::{BundleEntry, Keeper, NeededKey};
 use bytes::Bytes;
 use replica::peer_calls::ask_peers;
 use std::collections::BTreeMap;
@@ -16,18 +16,9 @@ pub struct Holders {
 impl Holders {
     pub async fn ask(keeper: &Keeper) -> Self {
         let replica = &keeper.replica;
-        let (answers, alive) = tokio::join!(
-            ask_peers(replica, METHOD_KEYS, Bytes::new()),
-            ask_peers(replica, METHOD_FETCH, Bytes::new()),
-        );
+        let answers = ask_peers(replica, METHOD_KEYS, Bytes::new()).await;
         let view = replica.view();
-        // A server before 0.5 does not list its keys, but the record has them.
-        let mut recorded = Record::of(&view).unwrap_or_default().bundles;
         let mut reachable = BTreeMap::from([(replica.name().to_owned(), keeper.own_keys())]);
-        for (name, _) in alive {
-            let entry = recorded.remove(&name).unwrap_or_default();
-            reachable.insert(name, entry);
-        }
         for (name, json) in answers {
             if let Ok(entry) = serde_json::from_slice(&json) {
                 reachable.insert(name, entry);

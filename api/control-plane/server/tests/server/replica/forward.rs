@@ -1,75 +1,41 @@
-//! Forwarding of proposals to the leader, also to a leader of an earlier release.
+//! Forwarding of proposals to the leader.
 
 use crate::harness::cluster;
-use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Actor, Cause, Command, Intent};
 use eventstore::{Proposal, decode, encode};
-use replica::forward::{
-    FORWARD_TIMEOUT, ForwardResult, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, MessageId,
-};
+use replica::forward::{FORWARD_TIMEOUT, ForwardResult, METHOD_PROPOSE_ONCE, MessageId};
 use replica::{Draft, Replica};
-use seams::{ByteStream, Handler, PeerIdentity};
-use seams::{NetworkError, Refusal, RefusalCode};
-use std::sync::Arc;
+use seams::NetworkError;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A server of an earlier release, as far as this method goes.
-struct Earlier;
-
-#[async_trait]
-impl Handler for Earlier {
-    async fn call(&self, _: &PeerIdentity, method: &str, _: Bytes) -> Result<Bytes, Refusal> {
-        Err(Refusal::new(RefusalCode::UnknownMethod, method))
-    }
-
-    async fn stream(
-        &self,
-        _: &PeerIdentity,
-        method: &str,
-        _: Bytes,
-    ) -> Result<ByteStream, Refusal> {
-        Err(Refusal::new(RefusalCode::UnknownMethod, method))
-    }
-}
-
 #[tokio::test(start_paused = true)]
-async fn a_leader_of_an_earlier_release_is_asked_for_each_alone() {
+async fn concurrent_proposals_of_a_follower_are_applied() {
     let servers = cluster(3).await;
-    let (leaders, followers): (Vec<_>, Vec<_>) = servers
-        .iter()
-        .partition(|server| server.replica().node().status().leads());
-    let (leader, follower) = (leaders[0].replica(), followers[0].replica());
-    for (earlier, unknown) in [
-        (0, None),
-        (1, Some(METHOD_PROPOSE_ONCE)),
-        (2, Some(METHOD_PROPOSE_ALL)),
-    ] {
-        if let Some(method) = unknown {
-            leader.node().handle(method, Arc::new(Earlier));
-        }
-        let asked = (0..50).map(|number| async move {
-            let actor = Actor::Server {
-                name: "test".into(),
-            };
-            let command = Command::Hold {
-                name: format!("{earlier}-{number}").into(),
-                revision: 1,
-            };
-            let draft = Draft {
-                intent: Intent::Hold,
-                expectations: Vec::new(),
-                command,
-            };
-            let mut request = follower.request(actor, Cause::default());
-            let deadline = Instant::now() + Duration::from_secs(20);
-            follower.propose(&mut request, draft, deadline).await
-        });
-        for proposed in futures::future::join_all(asked).await {
-            let event = proposed.unwrap();
-            assert!(follower.view().revision >= event.revision());
-        }
+    let mut replicas = servers.iter().map(|server| server.replica());
+    let follower = replicas.find(|it| !it.node().status().leads()).unwrap();
+
+    let asked = (0..50).map(|number| async move {
+        let actor = Actor::Server {
+            name: "test".into(),
+        };
+        let command = Command::Hold {
+            name: format!("hold-{number}").into(),
+            revision: 1,
+        };
+        let draft = Draft {
+            intent: Intent::Hold,
+            expectations: Vec::new(),
+            command,
+        };
+        let mut request = follower.request(actor, Cause::default());
+        let deadline = Instant::now() + Duration::from_secs(20);
+        follower.propose(&mut request, draft, deadline).await
+    });
+    for proposed in futures::future::join_all(asked).await {
+        let event = proposed.unwrap();
+        assert!(follower.view().revision >= event.revision());
     }
 }
 

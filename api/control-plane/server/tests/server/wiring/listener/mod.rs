@@ -186,9 +186,7 @@ async fn call(from: &TonicNetwork, to: &Peer, method: &'static str) -> Result<()
 async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused() {
     use nodes::{METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL};
     use replica::log_version::METHOD_LOG_VERSION;
-    use replica::{
-        METHOD_PROPOSE, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP,
-    };
+    use replica::{METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP};
 
     let server = Server::start(limits()).await;
     let to = Peer {
@@ -204,7 +202,6 @@ async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused(
     assert_eq!(server.post(ADMIN, removal, json!({})).await.0, 200);
     sleep(SHORT).await;
     for method in [
-        METHOD_PROPOSE,
         METHOD_PROPOSE_ONCE,
         METHOD_SESSION_LIVENESS,
         METHOD_TRANSFER_LEADERSHIP,
