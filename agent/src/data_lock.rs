@@ -1,6 +1,6 @@
 //! The lock of an agent's data directory, which also says whether the saved view is current.
 //!
-//! The file holds the boot's id. Agents before 0.5, which keep no view and serve DNS themselves, empty it when they start.
+//! The file holds the boot's id. It is empty once the agent has given up the directory.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -14,7 +14,7 @@ pub fn view_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("view")
 }
 
-/// Deletes the saved view after a reboot or a rollback. `None`: another agent has the lock.
+/// Deletes the saved view after a reboot. `None`: another agent has the lock.
 pub fn acquire(data_dir: &Path) -> io::Result<Option<File>> {
     let path = data_dir.join(FILE);
     let lock = File::options()
@@ -52,7 +52,7 @@ fn delete_view(data_dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Whether the directory is gone or was given up, or an agent of an earlier release has started on it.
+/// Whether the directory is gone or was given up.
 pub fn is_abandoned(data_dir: &Path) -> bool {
     match fs::metadata(data_dir.join(FILE)) {
         Ok(file) => file.len() == 0,

@@ -51,7 +51,6 @@ pub struct Sandbox {
 struct Inputs {
     /// `None` until the first snapshot has arrived: rules of an earlier run must stay until then.
     objects: Option<PolicyObjects>,
-    server_too_old: bool,
     has_unassigned_pods: bool,
     sandboxes: BTreeMap<ObjectName, Sandbox>,
     dns: Option<IpAddr>,
@@ -117,14 +116,7 @@ impl Policies {
                 sandbox.is_static || pod.is_some_and(|pod| pod.uid == sandbox.uid)
             });
             inputs.objects = Some(objects);
-            inputs.server_too_old = false;
         });
-    }
-
-    /// The session's server sends no policies. This holds until the next [`Self::set_objects`].
-    pub fn set_server_too_old(&self) {
-        self.inputs
-            .send_if_modified(|inputs| !std::mem::replace(&mut inputs.server_too_old, true));
     }
 
     /// No policy selects a pod that a recovery has removed, but it stays isolated until it has stopped.

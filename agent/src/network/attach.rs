@@ -22,8 +22,7 @@ const RETRY: Duration = Duration::from_secs(2);
 impl NodeNetwork {
     /// Never returns.
     pub(super) async fn keep_attached(&self) {
-        let (mut cluster, mut unsupported) =
-            (self.cluster.subscribe(), self.unsupported.subscribe());
+        let mut cluster = self.cluster.subscribe();
         let backend = self
             .routes
             .as_ref()
@@ -31,14 +30,13 @@ impl NodeNetwork {
         let mut reported = Vec::new();
         loop {
             let known = cluster.borrow_and_update().clone();
-            let too_old = *unsupported.borrow_and_update();
             let plan = known
                 .as_ref()
                 .map(|known| plan(known, &self.node_name, self.node_ip, backend));
             let is_registered = known
                 .as_ref()
                 .is_some_and(|known| !known.is_saved && known.nodes.contains_key(&self.node_name));
-            let outcome = self.attach(plan.as_ref(), too_old, is_registered).await;
+            let outcome = self.attach(plan.as_ref(), is_registered).await;
             let due = Instant::now() + if outcome.is_ok() { RESYNC } else { RETRY };
 
             let planned = plan.filter(|_| self.routes.is_some());
@@ -47,7 +45,9 @@ impl NodeNetwork {
                 .as_ref()
                 .and_then(|known| known.nodes.get(&self.node_name));
             if own.is_some_and(|own| own.wireguard_key.as_deref() != self.wireguard_key()) {
-                problems.push("the Node's WireGuard key is not this agent's; upgrade every server, and restart the agent".to_owned());
+                problems.push(
+                    "the Node's WireGuard key is not this agent's; restart the agent".to_owned(),
+                );
             }
             problems.extend(outcome.err().map(|error| error.to_string()));
             for problem in problems
@@ -67,7 +67,6 @@ impl NodeNetwork {
             };
             tokio::select! {
                 _ = cluster.wait_for(differs) => {}
-                _ = unsupported.changed() => {}
                 () = self.reattach.notified() => {}
                 () = sleep_until(due) => {}
             }
@@ -84,12 +83,7 @@ impl NodeNetwork {
     }
 
     /// `is_registered`: the plan comes from a server, which has this node's Node.
-    async fn attach(
-        &self,
-        plan: Option<&Plan>,
-        too_old: bool,
-        is_registered: bool,
-    ) -> io::Result<()> {
+    async fn attach(&self, plan: Option<&Plan>, is_registered: bool) -> io::Result<()> {
         let has_ipv6 = |subnets: &[IpNet]| subnets.iter().any(|cidr| cidr.addr().is_ipv6());
         let assigned = plan.map(|plan| plan.own.clone()).unwrap_or_default();
         let Some(routes) = &self.routes else {
@@ -106,8 +100,6 @@ impl NodeNetwork {
             (false, false) if held != assigned && self.cni.has_pods() => held.clone(),
             (_, false) => assigned.clone(),
             (false, true) => held.clone(),
-            // No server allocates one yet. This is the range that the agent of the servers' release chose.
-            (true, true) if too_old => vec![IpNet::V4(self.names.self_assigned_subnet()?)],
             (true, true) => return Ok(()),
         };
 

@@ -59,8 +59,6 @@ pub(crate) struct NodeNetwork {
     /// `None` with an existing CNI configuration.
     routes: Option<PodRoutes>,
     cluster: Sender<Option<Cluster>>,
-    /// The session's server is of a release that does not send the cluster.
-    unsupported: Sender<bool>,
     attachment: Sender<Attachment>,
     /// `None` with `--no-network-policy`.
     policies: Option<Policies>,
@@ -135,7 +133,6 @@ impl NodeNetwork {
             checks: Sender::default(),
             reattach: Default::default(),
             displaced: Sender::default(),
-            unsupported: Sender::new(false),
             attachment: Sender::new(Attachment::Waiting(
                 "the node has no pod CIDR yet".to_owned(),
             )),
@@ -198,7 +195,6 @@ impl NodeNetwork {
         let mut network = PodNetwork::connected(
             self.config.clone(),
             self.cluster.subscribe(),
-            self.unsupported.subscribe(),
             self.attachment.subscribe(),
         )
         .with_policies(self.policies.clone());
@@ -219,7 +215,6 @@ impl NodeNetwork {
             node_name: self.node_name.clone(),
             dialer,
             cluster: self.cluster.clone(),
-            unsupported: self.unsupported.clone(),
             policies: self.policies.clone(),
             journal: Journal::new(crate::data_lock::view_dir(&self.data_dir).join("network")),
         };

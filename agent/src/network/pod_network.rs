@@ -43,8 +43,6 @@ impl Attachment {
 pub struct PodNetwork {
     config: NetworkConfig,
     cluster: ClusterWatch,
-    /// The server is of a release that sends no Services. Pods then start without them, as they did in that release.
-    unsupported: watch::Receiver<bool>,
     attachment: watch::Receiver<Attachment>,
     pub(crate) policies: Option<Policies>,
     /// See `ProxyConfig::ports_in_use`.
@@ -64,7 +62,6 @@ impl Default for PodNetwork {
         Self::connected(
             config,
             watch::channel(Some(Cluster::default())).1,
-            watch::channel(false).1,
             watch::channel(Attachment::Ready { dns }).1,
         )
     }
@@ -74,13 +71,11 @@ impl PodNetwork {
     pub(crate) fn connected(
         config: NetworkConfig,
         cluster: ClusterWatch,
-        unsupported: watch::Receiver<bool>,
         attachment: watch::Receiver<Attachment>,
     ) -> Self {
         Self {
             config,
             cluster,
-            unsupported,
             attachment,
             policies: None,
             ports_in_use: watch::Sender::default(),
@@ -141,7 +136,7 @@ impl PodNetwork {
     /// `Err` says what the pod's sandbox and containers must wait for.
     pub fn ready(&self, pod: &Pod) -> Result<(), String> {
         // A static pod starts without a server.
-        if self.cluster.borrow().is_none() && !*self.unsupported.borrow() && !is_static(pod) {
+        if self.cluster.borrow().is_none() && !is_static(pod) {
             return Err("the node has not received the cluster's Services yet".to_owned());
         }
         let needs_dns = pod.spec.dns_policy == "ClusterFirstWithHostNet";
@@ -157,7 +152,7 @@ impl PodNetwork {
     /// The saved view is enough to restart a container, but not for a new sandbox.
     pub fn is_outdated_for(&self, pod: &Pod) -> bool {
         let is_saved = self.cluster.borrow().as_ref().is_some_and(|it| it.is_saved);
-        is_saved && !*self.unsupported.borrow() && !is_static(pod)
+        is_saved && !is_static(pod)
     }
 
     /// The pod's `/etc/resolv.conf`, by its `dnsPolicy` and `dnsConfig`.
@@ -233,24 +228,21 @@ mod tests {
         let reason = "drain".to_owned();
         let draining = Attachment::Draining { dns, reason };
         let no_services = Err("the node has not received the cluster's Services yet");
-        for (synced, unsupported, attachment, host_network, policy, expected) in [
-            (false, false, &ready, false, "ClusterFirst", no_services),
-            (false, true, &ready, false, "ClusterFirst", Ok("")),
-            (true, false, &ready, false, "ClusterFirst", Ok("10.44.0.1")),
-            (true, false, &waiting, false, "Default", Err("no CIDR")),
-            (true, false, &waiting, true, "ClusterFirst", Ok("")),
+        for (synced, attachment, host_network, policy, expected) in [
+            (false, &ready, false, "ClusterFirst", no_services),
+            (true, &ready, false, "ClusterFirst", Ok("10.44.0.1")),
+            (true, &waiting, false, "Default", Err("no CIDR")),
+            (true, &waiting, true, "ClusterFirst", Ok("")),
             (
                 true,
-                false,
                 &waiting,
                 true,
                 "ClusterFirstWithHostNet",
                 Err("no CIDR"),
             ),
-            (true, false, &draining, false, "ClusterFirst", Err("drain")),
+            (true, &draining, false, "ClusterFirst", Err("drain")),
             (
                 true,
-                false,
                 &draining,
                 true,
                 "ClusterFirstWithHostNet",
@@ -259,7 +251,6 @@ mod tests {
         ] {
             let network = PodNetwork {
                 cluster: watch::channel(synced.then(Cluster::default)).1,
-                unsupported: watch::channel(unsupported).1,
                 attachment: watch::channel(attachment.clone()).1,
                 ..PodNetwork::default()
             };

@@ -28,8 +28,6 @@ pub(super) struct Watcher {
     pub node_name: String,
     pub dialer: Arc<dyn Dialer>,
     pub cluster: watch::Sender<Option<Cluster>>,
-    /// Set while the session's server is of a release without `WatchCluster`.
-    pub unsupported: watch::Sender<bool>,
     /// `None` if the agent leaves NetworkPolicies to another program.
     pub policies: Option<Policies>,
     pub journal: Journal,
@@ -117,11 +115,6 @@ impl Version {
 pub(super) type Sandboxes =
     futures::future::BoxFuture<'static, std::io::Result<Vec<(ObjectName, Sandbox)>>>;
 
-enum Ended {
-    Closed,
-    Unsupported,
-}
-
 impl Watcher {
     /// `sessions` gets a value when a session opens. Runs until its sender is dropped.
     pub async fn run(mut self, mut sessions: watch::Receiver<Seen>, sandboxes: Sandboxes) {
@@ -174,21 +167,8 @@ impl Watcher {
     async fn follow_session(&mut self, session: &Seen, version: &mut Version) {
         let mut revision = session.revision;
         loop {
-            match self.follow(session, &mut revision, version).await {
-                Ok(Ended::Closed) => {}
-                Ok(Ended::Unsupported) => {
-                    *version = Version::default();
-                    tracing::warn!(
-                        "the server is too old to send Services and Nodes; routes, Service rules and DNS records are not updated until it is upgraded"
-                    );
-                    self.unsupported.send_replace(true);
-                    if let Some(policies) = &self.policies {
-                        policies.set_server_too_old();
-                    }
-                    // An upgrade restarts the server, which opens a new session.
-                    return std::future::pending().await;
-                }
-                Err(error) => tracing::debug!(%error, "failed to watch the cluster; retrying"),
+            if let Err(error) = self.follow(session, &mut revision, version).await {
+                tracing::debug!(%error, "failed to watch the cluster; retrying");
             }
             sleep(RETRY).await;
         }
@@ -200,7 +180,7 @@ impl Watcher {
         session: &Seen,
         revision: &mut u64,
         version: &mut Version,
-    ) -> Result<Ended, DialError> {
+    ) -> Result<(), DialError> {
         let request = WatchClusterRequest {
             node_name: self.node_name.clone(),
             min_revision: *revision,
@@ -212,9 +192,7 @@ impl Watcher {
                 false => Vec::new(),
             },
         };
-        let Some(mut updates) = self.dialer.watch_cluster(request).await? else {
-            return Ok(Ended::Unsupported);
-        };
+        let mut updates = self.dialer.watch_cluster(request).await?;
         let mut is_first = true;
         while let Some(update) = updates.try_next().await? {
             // A whole snapshot replaces everything, even if it is empty.
@@ -246,19 +224,16 @@ impl Watcher {
             if !version.is_cluster_published {
                 self.cluster.send_replace(Some(version.cluster.clone()));
             }
-            self.unsupported
-                .send_if_modified(|unsupported| std::mem::replace(unsupported, false));
-            match &self.policies {
-                Some(policies) if !update.network_policies => policies.set_server_too_old(),
-                Some(policies) if !version.are_policies_published => {
-                    policies.set_objects(version.policies.clone())
-                }
-                _ => {}
+            if let Some(policies) = &self.policies
+                && update.network_policies
+                && !version.are_policies_published
+            {
+                policies.set_objects(version.policies.clone());
             }
             version.is_cluster_published = true;
             version.are_policies_published = true;
         }
-        Ok(Ended::Closed)
+        Ok(())
     }
 }
 

@@ -45,20 +45,22 @@ pub enum DialError {
     Config(String),
     #[error("{0}")]
     Refused(String),
+    #[error("this dialer does not implement {0}")]
+    NoSuchCall(&'static str),
 }
 
-/// Opens sessions.
+/// Opens sessions. Simulated nodes make no other call, so the others fail by default.
 #[async_trait]
 pub trait Dialer: Send + Sync {
     /// A new session with `server`, one of the list that the agent was given. The first message is up to the caller.
     async fn dial(&self, server: &str) -> Result<Connection, DialError>;
 
-    /// Calls `WatchCluster` on the server that was dialled last, which holds the session. `None`: that server does not have the call.
+    /// Calls `WatchCluster` on the server that was dialled last, which holds the session.
     async fn watch_cluster(
         &self,
         _request: WatchClusterRequest,
-    ) -> Result<Option<ClusterUpdates>, DialError> {
-        Ok(None)
+    ) -> Result<ClusterUpdates, DialError> {
+        Err(DialError::NoSuchCall("WatchCluster"))
     }
 
     /// Calls `Tunnel` on the connection of the session with `server`, and returns the server's frames.
@@ -67,43 +69,35 @@ pub trait Dialer: Send + Sync {
         _server: &str,
         _frames: mpsc::Receiver<TunnelFrame>,
     ) -> Result<Frames, DialError> {
-        Err(DialError::Config(
-            "this dialer does not support tunnels".to_owned(),
-        ))
+        Err(DialError::NoSuchCall("Tunnel"))
     }
 
-    /// Calls `IssueToken` on the server that was dialled last. `None`: that server does not have the call.
-    async fn issue_token(&self, _request: TokenRequest) -> Result<Option<Token>, DialError> {
-        Ok(None)
+    /// Calls `IssueToken` on the server that was dialled last.
+    async fn issue_token(&self, _request: TokenRequest) -> Result<Token, DialError> {
+        Err(DialError::NoSuchCall("IssueToken"))
     }
 
     /// The same for `Storage`.
-    async fn storage(
-        &self,
-        _request: StorageRequest,
-    ) -> Result<Option<StorageResponse>, DialError> {
-        Ok(None)
+    async fn storage(&self, _request: StorageRequest) -> Result<StorageResponse, DialError> {
+        Err(DialError::NoSuchCall("Storage"))
     }
 
     /// The same for `ListTokenKeys`.
-    async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
-        Ok(None)
+    async fn token_keys(&self) -> Result<TokenKeys, DialError> {
+        Err(DialError::NoSuchCall("ListTokenKeys"))
     }
 
     /// The same for `WriteMirrorPod`.
     async fn write_mirror_pod(
         &self,
         _request: MirrorPodRequest,
-    ) -> Result<Option<MirrorPodResponse>, DialError> {
-        Ok(None)
+    ) -> Result<MirrorPodResponse, DialError> {
+        Err(DialError::NoSuchCall("WriteMirrorPod"))
     }
 
     /// The same for `ReviewAccess`.
-    async fn review_access(
-        &self,
-        _request: AccessRequest,
-    ) -> Result<Option<AccessReview>, DialError> {
-        Ok(None)
+    async fn review_access(&self, _request: AccessRequest) -> Result<AccessReview, DialError> {
+        Err(DialError::NoSuchCall("ReviewAccess"))
     }
 
     /// The servers to dial: the configured ones, then any others that the dialer knows of.
@@ -242,14 +236,13 @@ impl Dialer for TonicDialer {
     async fn watch_cluster(
         &self,
         request: WatchClusterRequest,
-    ) -> Result<Option<ClusterUpdates>, DialError> {
+    ) -> Result<ClusterUpdates, DialError> {
         let server = self.last_dialled.lock().await.clone();
         let mut client = AgentsClient::new(self.channel(&server).await?)
             .max_decoding_message_size(MAX_MESSAGE_BYTES);
         let broken = |status: tonic::Status| DialError::Broken(told(&status));
         match client.watch_cluster(request).await {
-            Ok(response) => Ok(Some(response.into_inner().map_err(broken).boxed())),
-            Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+            Ok(response) => Ok(response.into_inner().map_err(broken).boxed()),
             Err(status) => Err(broken(status)),
         }
     }
@@ -266,24 +259,21 @@ impl Dialer for TonicDialer {
         }
     }
 
-    async fn issue_token(&self, request: TokenRequest) -> Result<Option<Token>, DialError> {
+    async fn issue_token(&self, request: TokenRequest) -> Result<Token, DialError> {
         unary(self.session_client().await?.issue_token(request).await)
     }
 
-    async fn review_access(
-        &self,
-        request: AccessRequest,
-    ) -> Result<Option<AccessReview>, DialError> {
+    async fn review_access(&self, request: AccessRequest) -> Result<AccessReview, DialError> {
         unary(self.session_client().await?.review_access(request).await)
     }
 
-    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+    async fn storage(&self, request: StorageRequest) -> Result<StorageResponse, DialError> {
         let client = self.session_client().await?;
         let mut client = client.max_decoding_message_size(MAX_MESSAGE_BYTES);
         unary(client.storage(request).await)
     }
 
-    async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
+    async fn token_keys(&self) -> Result<TokenKeys, DialError> {
         let mut client = self.session_client().await?;
         unary(client.list_token_keys(TokenKeysRequest {}).await)
     }
@@ -291,7 +281,7 @@ impl Dialer for TonicDialer {
     async fn write_mirror_pod(
         &self,
         request: MirrorPodRequest,
-    ) -> Result<Option<MirrorPodResponse>, DialError> {
+    ) -> Result<MirrorPodResponse, DialError> {
         unary(self.session_client().await?.write_mirror_pod(request).await)
     }
 
@@ -302,10 +292,9 @@ impl Dialer for TonicDialer {
     }
 }
 
-fn unary<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<Option<T>, DialError> {
+fn unary<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, DialError> {
     match answer {
-        Ok(response) => Ok(Some(response.into_inner())),
-        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+        Ok(response) => Ok(response.into_inner()),
         Err(status) => Err(DialError::Refused(status.message().to_owned())),
     }
 }

@@ -148,7 +148,7 @@ enum Phase {
 #[derive(Debug, Clone, Copy)]
 struct Version {
     revision: u64,
-    /// 0 for an absent object, and from a server of 0.4 or earlier.
+    /// 0 for an absent object.
     tag: u64,
 }
 

@@ -67,7 +67,7 @@ fn unchanged_pods_stay_and_unnamed_ones_go() {
     assert_eq!(complete(session, vec![1]), ["a", "c"]);
     assert_eq!(held(session), Some(vec![1, 5, 3]));
 
-    // A server of 0.4 sends everything, without tags.
+    // A whole snapshot replaces everything, and a pod without a tag is not offered.
     open(session, false);
     assign(session, "a", 0);
     assert_eq!(held(session), None);

@@ -91,8 +91,6 @@ impl TokenSource {
 #[derive(Clone, PartialEq, Eq)]
 pub enum TokenState {
     Issued(String),
-    /// The server is of a release without tokens.
-    Unsupported,
     Failed(String),
 }
 
@@ -134,21 +132,13 @@ impl TokenClient {
 
     /// Never returns.
     pub async fn follow_keys(&self) {
-        let mut has_warned = false;
         loop {
             sleep(KEY_CHECK_INTERVAL).await;
             let Some(dialer) = self.dialer.get() else {
                 continue;
             };
-            match timeout(CALL_TIMEOUT, dialer.token_keys()).await {
-                Ok(Ok(Some(keys))) => drop(self.keys.send_replace(keys)),
-                Ok(Ok(None)) if !has_warned => {
-                    has_warned = true;
-                    tracing::warn!(
-                        "the server is too old to issue service account tokens; pods get none until it is upgraded"
-                    );
-                }
-                _ => {}
+            if let Ok(Ok(keys)) = timeout(CALL_TIMEOUT, dialer.token_keys()).await {
+                self.keys.send_replace(keys);
             }
         }
     }
@@ -200,7 +190,7 @@ impl TokenClient {
         loop {
             let retry = backoff.next().expect("the back-off is endless");
             match self.request(pod, audience, *lifetime_s).await {
-                Ok(Some(token)) => {
+                Ok(token) => {
                     set(TokenState::Issued(token.token.clone()));
                     let lifetime = Duration::from_secs(token.expiration_seconds.unsigned_abs());
                     let age = (lifetime / 5 * 4).min(AGE_MAX);
@@ -209,7 +199,6 @@ impl TokenClient {
                     backoff = RETRY_BACKOFF.build();
                     continue;
                 }
-                Ok(None) => set(TokenState::Unsupported),
                 Err(error) => {
                     if retry == RETRY_FIRST {
                         tracing::warn!(
@@ -225,12 +214,7 @@ impl TokenClient {
         }
     }
 
-    async fn request(
-        &self,
-        pod: &Pod,
-        audience: &str,
-        lifetime_s: i64,
-    ) -> Result<Option<Token>, String> {
+    async fn request(&self, pod: &Pod, audience: &str, lifetime_s: i64) -> Result<Token, String> {
         let dialer = self.dialer.get().ok_or("the agent is not connected")?;
         let request = TokenRequest {
             namespace: pod.metadata.namespace.clone(),

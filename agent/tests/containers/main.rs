@@ -63,7 +63,11 @@ impl Running {
             stop_grace: Duration::from_secs(3),
             registries_dir: None,
             logs: Default::default(),
-            network: Default::default(),
+            // The mock server sends no NetworkPolicies, for which pods would wait.
+            network: agent::network::config::NetworkConfig {
+                network_policy: false,
+                ..Default::default()
+            },
             security: isolation::options(),
         };
         let dialer = Arc::new(server.clone());

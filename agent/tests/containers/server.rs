@@ -7,6 +7,7 @@ use std::time::Duration;
 use agent::proto::agent_message::Kind as Up;
 use agent::proto::server_message::Kind as Down;
 use agent::proto::{self, AgentMessage, ServerMessage};
+use agent::session::dial::ClusterUpdates;
 use agent::{Connection, DialError, Dialer};
 use futures::StreamExt;
 use serde_json::{Value, json};
@@ -45,6 +46,31 @@ impl Dialer for Server {
             up,
             down: ReceiverStream::new(down).map(Ok).boxed(),
         })
+    }
+
+    /// A cluster of the caller's Node alone.
+    async fn watch_cluster(
+        &self,
+        request: proto::WatchClusterRequest,
+    ) -> Result<ClusterUpdates, DialError> {
+        let node = json!({
+            "metadata": {"name": request.node_name},
+            "spec": {"podCIDRs": ["10.244.0.0/24"]},
+            "status": {},
+        });
+        let snapshot = proto::ClusterUpdate {
+            objects: vec![proto::Object {
+                resource: "nodes".to_owned(),
+                name: request.node_name,
+                json: Some(node.to_string().into_bytes()),
+                ..Default::default()
+            }],
+            synced: true,
+            ..Default::default()
+        };
+
+        let updates = futures::stream::iter([Ok(snapshot)]);
+        Ok(updates.chain(futures::stream::pending()).boxed())
     }
 }
 

@@ -20,7 +20,6 @@ const RETRY: Duration = Duration::from_secs(2);
 const LINGER: Duration = Duration::from_secs(300);
 
 const EXTERNAL_CNI: &str = "with --pod-network cni, only the CNI plugin can enforce them; if it does, give the agent --no-network-policy";
-const SERVER_TOO_OLD: &str = "the server is too old to send them; upgrade it";
 
 struct Enforcer {
     config: PolicyConfig,
@@ -75,7 +74,7 @@ pub(super) async fn run(
         if current.has_unassigned_pods && matches!(enforcer.written, Written::Table(..)) {
             enforcer.needed_until = Some(Instant::now() + LINGER);
         }
-        let enforcement = enforcer.enforce(current.server_too_old, must_check).await;
+        let enforcement = enforcer.enforce(must_check).await;
         let has_problem = enforcement.problem.is_some();
         if !matches!(enforcer.written, Written::Unknown) {
             let stays = enforcer.needed_until > Some(Instant::now() + GUARD_MARGIN);
@@ -115,7 +114,7 @@ async fn compute(config: &PolicyConfig, inputs: &Inputs) -> Option<Arc<Rules>> {
 }
 
 impl Enforcer {
-    async fn enforce(&mut self, server_too_old: bool, must_check: bool) -> Enforcement {
+    async fn enforce(&mut self, must_check: bool) -> Enforcement {
         let mut enforcement = Enforcement::default();
         if let Some(rules) = self.rules.clone() {
             let written = self.write(&rules, must_check).await;
@@ -131,11 +130,6 @@ impl Enforcer {
         if self.config.bridge.is_none() {
             enforcement.admits_all = true;
             enforcement.problem = (!enforcement.selected.is_empty()).then(|| EXTERNAL_CNI.into());
-        } else if server_too_old {
-            // A node that has rules keeps them, and starts no pod that they do not cover.
-            let exists = table::exists(&self.config.table).await;
-            enforcement.admits_all = !exists.unwrap_or(false);
-            enforcement.problem = Some(SERVER_TOO_OLD.to_owned());
         }
         enforcement
     }

@@ -296,17 +296,11 @@ fn rules_outlive_the_enforcer_and_are_repaired() {
     });
     a.stop();
 
-    // Without a snapshot, or with a server that sends none, nothing changes and no pod starts.
+    // Without a snapshot, nothing changes and no pod starts.
     let a = enforcer(&net);
-    a.policies.set_server_too_old();
-    eventually("the server is blamed", || {
-        a.admit("shop/a2", &[]).unwrap_err().contains("too old")
-    });
+    let refusal = a.admit("shop/a2", &[]).unwrap_err();
+    assert!(refusal.contains("has not received"), "{refusal}");
     check(&[(&net.a2, "10.244.1.11:8080", "dropped")]);
-    net.a.nft("delete table inet reckon-policy");
-    eventually("a node without rules starts pods", || {
-        a.admit("shop/a2", &[]).is_ok()
-    });
 }
 
 #[test]

@@ -1,16 +1,7 @@
 //! The names of the agent's kernel objects. They derive from the cluster's and the node's names, so that several agents can share
 //! a machine and a restarted agent finds its own.
 
-use std::io;
-use std::net::Ipv4Addr;
-
-use ipnet::Ipv4Net;
 use sha2::{Digest, Sha256};
-
-use crate::network::main_table;
-
-/// The /24s of 10.128.0.0/9.
-const SELF_ASSIGNED_SUBNETS: u32 = 1 << 15;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Names {
@@ -67,27 +58,6 @@ impl Names {
     pub fn cgroup_parent(&self) -> String {
         format!("/reckon-{}", self.id())
     }
-
-    /// A pod CIDR for a node whose servers are too old to allocate one: derived from the names, and clear of the host's routes.
-    pub fn self_assigned_subnet(&self) -> io::Result<Ipv4Net> {
-        let routes = Vec::from_iter(main_table()?.iter().map(|route| route.destination));
-        self.subnet_outside(&routes)
-            .ok_or_else(|| io::Error::other("no free subnet in 10.128.0.0/9"))
-    }
-
-    fn subnet_outside(&self, routes: &[Ipv4Net]) -> Option<Ipv4Net> {
-        let first = word(&self.agent, 1).swap_bytes();
-        let base = u32::from(Ipv4Addr::new(10, 128, 0, 0));
-        let overlaps = |a: &Ipv4Net, b: &Ipv4Net| a.contains(b) || b.contains(a);
-        (0..SELF_ASSIGNED_SUBNETS)
-            .map(|step| base + ((first.wrapping_add(step) % SELF_ASSIGNED_SUBNETS) << 8))
-            .map(|network| Ipv4Net::new_assert(network.into(), 24))
-            .find(|subnet| {
-                !routes
-                    .iter()
-                    .any(|route| route.prefix_len() != 0 && overlaps(route, subnet))
-            })
-    }
 }
 
 fn word(digest: &[u8; 32], index: usize) -> u32 {
@@ -98,28 +68,13 @@ fn word(digest: &[u8; 32], index: usize) -> u32 {
 mod tests {
     use super::*;
 
-    /// An upgraded agent must find the bridge, the cgroups and the subnet of the released one.
+    /// An upgraded agent must find the bridge and the cgroups of the released one.
     #[test]
     fn names_are_those_of_the_last_release() {
         let (one, other) = (Names::derive("c", "a"), Names::derive("c", "b"));
         assert_eq!(one.bridge(), "reckon7fbf47d1");
-        assert_eq!(
-            one.subnet_outside(&[]).unwrap().to_string(),
-            "10.235.104.0/24"
-        );
         assert_ne!(one.bridge(), other.bridge());
         assert_eq!(one.tunnel(), other.tunnel());
         assert_eq!(one.tunnel().len(), 15);
-    }
-
-    #[test]
-    fn a_self_assigned_subnet_avoids_the_hosts_routes() {
-        let names = Names::derive("c", "a");
-        let first = names.subnet_outside(&[]).unwrap();
-        let next = names.subnet_outside(&[first]).unwrap();
-        assert_eq!(u32::from(next.network()), u32::from(first.network()) + 256);
-        for (route, expected) in [("0.0.0.0/0", Some(first)), ("10.0.0.0/8", None)] {
-            assert_eq!(names.subnet_outside(&[route.parse().unwrap()]), expected);
-        }
     }
 }

@@ -16,9 +16,9 @@ use super::{Connection, Greeting, Reply, Request, Settings, Update, directory};
 use crate::{data_lock, unix_grpc};
 
 const DNS_PORT: u16 = 53;
-/// How often a daemon without an agent looks for one of an earlier release, which needs the port.
-const ROLLBACK_INTERVAL: Duration = Duration::from_millis(100);
-/// For forwarded queries to end, and for the agent of an earlier release to take the port.
+/// How often a daemon without an agent checks whether its data directory was given up.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// For forwarded queries to end.
 const RETIREMENT: Duration = Duration::from_secs(10);
 
 struct Daemon {
@@ -34,7 +34,7 @@ struct Dns {
     _task: AbortOnDropHandle<()>,
 }
 
-/// Runs until an agent ends it, or no longer keeps it current. `settings` is the argument that the agent has started it with.
+/// Runs until an agent ends it, or gives up the data directory. `settings` is the argument that the agent has started it with.
 pub async fn run(settings: String) -> io::Result<()> {
     let mut daemon = Daemon {
         settings: serde_json::from_str(&settings)?,
@@ -48,8 +48,12 @@ pub async fn run(settings: String) -> io::Result<()> {
     // Once it retires, its socket stays open so that a removal can end it sooner.
     let mut ends_at = None;
     while ends_at.is_none_or(|at| tokio::time::Instant::now() < at) {
-        let mut retires = data_lock::is_abandoned(&data_dir);
-        match timeout(ROLLBACK_INTERVAL, listener.accept()).await {
+        if data_lock::is_abandoned(&data_dir) {
+            break;
+        }
+
+        let mut retires = false;
+        match timeout(CHECK_INTERVAL, listener.accept()).await {
             Ok(Ok((stream, _))) => {
                 let greeting = Greeting {
                     settings: if ends_at.is_none() {
@@ -67,7 +71,7 @@ pub async fn run(settings: String) -> io::Result<()> {
                     last => retires = last.is_ok(),
                 }
             }
-            Ok(Err(_)) => sleep(ROLLBACK_INTERVAL).await,
+            Ok(Err(_)) => sleep(CHECK_INTERVAL).await,
             Err(_) => {}
         }
         if retires && daemon.dns.is_none() {

@@ -19,11 +19,9 @@ impl Dialer for Server {
     async fn watch_cluster(
         &self,
         request: WatchClusterRequest,
-    ) -> Result<Option<ClusterUpdates>, DialError> {
+    ) -> Result<ClusterUpdates, DialError> {
         assert_eq!(request.held, self.expected_tags);
-        Ok(Some(
-            futures::stream::iter([Ok(self.update.clone())]).boxed(),
-        ))
+        Ok(futures::stream::iter([Ok(self.update.clone())]).boxed())
     }
 }
 
@@ -77,7 +75,6 @@ async fn a_call_resumes_only_with_tags_of_the_same_cluster() {
                 update,
             }),
             cluster: watch::Sender::default(),
-            unsupported: watch::Sender::default(),
             policies: None,
             journal,
         };

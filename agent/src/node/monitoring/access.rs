@@ -75,12 +75,12 @@ impl Reviews {
             self.dialer.review_access(request).await
         };
         let review = match timeout(CALL_TIMEOUT, call).await {
-            Ok(Ok(Some(review))) => review,
+            Ok(Ok(review)) => review,
             _ if was_allowed(STALE) => return Ok(()),
             _ => {
                 return Err((
                     StatusCode::SERVICE_UNAVAILABLE,
-                    "the node's server is unreachable, or too old to authorize this request"
+                    "the node's server is unreachable, so this request cannot be authorized"
                         .to_owned(),
                 ));
             }

@@ -192,7 +192,7 @@ impl NodeLoop {
                 self.gates.of_server.clear();
                 self.gates.reported = None;
                 self.update_gates();
-                // A server of an earlier release would never update it.
+                // The snapshot brings the current Node.
                 self.context.admission.set_node(None);
             }
             Command::Assign { pod, revision } => self.assign(&pod, revision),

@@ -209,9 +209,7 @@ impl Claims {
             let answer = tokio::time::timeout(CALL_TIMEOUT, call)
                 .await
                 .map_err(|_| "the server did not answer in time")?;
-            let answer = answer
-                .map_err(|error| error.to_string())?
-                .ok_or("the server does not support ResourceClaims; upgrade it")?;
+            let answer = answer.map_err(|error| error.to_string())?;
             self.hold(&meta.namespace, &meta.uid, answer.resource_claims)?;
         }
         for (uid, held) in self.of_pod(&meta.uid) {

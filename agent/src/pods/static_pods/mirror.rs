@@ -70,8 +70,7 @@ pub(crate) async fn keep(dialer: Arc<dyn Dialer>, mut due: watch::Receiver<Vec<M
         for write in writes {
             let pod = format!("{}/{}", write.namespace, write.name);
             let error = match timeout(CALL_TIMEOUT, dialer.write_mirror_pod(write)).await {
-                Ok(Ok(Some(_))) => continue,
-                Ok(Ok(None)) => "the server is too old for mirror pods".to_owned(),
+                Ok(Ok(_)) => continue,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "timed out".to_owned(),
             };

@@ -109,7 +109,7 @@ fn only_untolerated_no_execute_taints_reject() {
     assert_eq!(outcome(&admission, &pod("a", json!({}))), "TaintToleration");
     assert_eq!(outcome(&admission, &pod("b", tolerating)), "");
     assert_eq!(outcome(&admission, &pod(STATIC_UID, json!({}))), "");
-    // A server of an earlier release sends no Node.
+    // No Node is known before the snapshot has brought it.
     admission.set_node(None);
     let selecting = json!({"nodeSelector": {"disk": "hdd"}});
     assert_eq!(outcome(&admission, &pod("c", selecting)), "");

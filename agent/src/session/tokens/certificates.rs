@@ -194,9 +194,7 @@ impl TokenClient {
         )
         .await
         .map_err(|_| "the server did not answer in time")?;
-        answer
-            .map_err(|it| it.to_string())?
-            .ok_or_else(|| "the server is too old".to_owned())
+        answer.map_err(|it| it.to_string())
     }
 }
 

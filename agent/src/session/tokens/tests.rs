@@ -12,7 +12,6 @@ use crate::session::dial::{Connection, DialError};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Mode {
-    Old,
     Down,
     /// Signs with the key of this id, and accepts no other.
     /// It has stepped its clock at this revision.
@@ -28,24 +27,23 @@ impl Dialer for Server {
         Err(DialError::Config("not part of this test".to_owned()))
     }
 
-    async fn issue_token(&self, request: TokenRequest) -> Result<Option<Token>, DialError> {
+    async fn issue_token(&self, request: TokenRequest) -> Result<Token, DialError> {
         let (mode, count) = &mut *self.0.lock().unwrap();
         match *mode {
-            Mode::Old => Ok(None),
             Mode::Down => Err(DialError::Refused("down".to_owned())),
             Mode::Up(key, clock_step) => {
                 *count += 1;
-                Ok(Some(Token {
+                Ok(Token {
                     token: format!("{}-{count}", request.audience),
                     key_id: key.to_owned(),
                     clock_step,
                     expiration_seconds: request.expiration_seconds,
-                }))
+                })
             }
         }
     }
 
-    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+    async fn storage(&self, request: StorageRequest) -> Result<StorageResponse, DialError> {
         let Mode::Up(key, _) = self.0.lock().unwrap().0 else {
             return Err(DialError::Refused("down".to_owned()));
         };
@@ -65,17 +63,17 @@ impl Dialer for Server {
                 ..TrustFile::default()
             }),
         }
-        Ok(Some(response))
+        Ok(response)
     }
 
-    async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
-        Ok(match self.0.lock().unwrap().0 {
-            Mode::Up(key, clock_step) => Some(TokenKeys {
+    async fn token_keys(&self) -> Result<TokenKeys, DialError> {
+        match self.0.lock().unwrap().0 {
+            Mode::Up(key, clock_step) => Ok(TokenKeys {
                 ids: vec![key.to_owned()],
                 clock_step,
             }),
-            _ => None,
-        })
+            Mode::Down => Err(DialError::Refused("down".to_owned())),
+        }
     }
 }
 
@@ -91,12 +89,10 @@ async fn a_token_is_replaced_in_time_and_kept_while_no_server_answers() {
         // The server's mode and for how many seconds; the pod's token afterwards.
         for (mode, seconds, expected) in [
             (Mode::Down, 1, "failed: down"),
-            (Mode::Old, 11, "unsupported"),
             (Mode::Up("a", 0), 11, "vault-1"),
             (Mode::Up("a", 0), 750, "vault-1"),
             (Mode::Up("a", 0), 50, "vault-2"),
             (Mode::Down, 2_000, "vault-2"),
-            (Mode::Old, 100, "vault-2"),
             (Mode::Up("a", 0), 11, "vault-3"),
             (Mode::Up("b", 0), 11, "vault-4"),
             (Mode::Up("b", 0), 700, "vault-4"),
@@ -107,7 +103,6 @@ async fn a_token_is_replaced_in_time_and_kept_while_no_server_answers() {
             sleep(Duration::from_secs(seconds)).await;
             let found = match tokens.borrow().values().next().unwrap() {
                 TokenState::Issued(token) => token.clone(),
-                TokenState::Unsupported => "unsupported".to_owned(),
                 TokenState::Failed(why) => format!("failed: {why}"),
             };
             assert_eq!(found, expected, "after {seconds} s");

@@ -109,7 +109,6 @@ impl Csi {
         let results = loop {
             match self.report_drivers(false).await {
                 Ok(results) => break results,
-                Err(error @ ServerError::TooOld) => return Err(error.to_string()),
                 Err(error) if !has_warned => {
                     has_warned = true;
                     tracing::warn!(driver = name, %error, "failed to report a CSI driver; retrying");
@@ -147,7 +146,6 @@ impl Csi {
             sessions.mark_unchanged();
             let results = match self.report_drivers(true).await {
                 Ok(results) => results,
-                Err(ServerError::TooOld) => Vec::new(),
                 Err(error) => {
                     tracing::debug!(%error, "failed to report the CSI drivers; retrying");
                     sleep(REPORT_RETRY).await;

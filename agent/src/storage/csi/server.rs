@@ -23,10 +23,12 @@ const DEFAULT_TOKEN_LIFETIME_S: i64 = 3_600;
 
 #[derive(Debug, Error)]
 pub(super) enum ServerError {
-    #[error("the server does not support CSI; upgrade it")]
-    TooOld,
-    #[error("{0}")]
-    Failed(String),
+    #[error("the agent is not connected")]
+    Unconnected,
+    #[error("the server did not answer in time")]
+    TimedOut,
+    #[error(transparent)]
+    Failed(#[from] DialError),
 }
 
 /// The objects behind a volume of a pod. One that does not exist is null.
@@ -80,8 +82,7 @@ impl Server {
     }
 
     fn connected(&self) -> Result<&(Arc<dyn Dialer>, WallClock), ServerError> {
-        let unconnected = || ServerError::Failed("the agent is not connected".to_owned());
-        self.link.get().ok_or_else(unconnected)
+        self.link.get().ok_or(ServerError::Unconnected)
     }
 
     pub async fn call(&self, kind: Kind) -> Result<StorageResponse, ServerError> {
@@ -224,14 +225,7 @@ pub(super) fn pod_volume(pod: &Pod, name: &str) -> PodVolume {
     }
 }
 
-async fn answer<T>(
-    call: impl Future<Output = Result<Option<T>, DialError>>,
-) -> Result<T, ServerError> {
-    match timeout(CALL_TIMEOUT, call).await {
-        Ok(Ok(answer)) => answer.ok_or(ServerError::TooOld),
-        Ok(Err(error)) => Err(ServerError::Failed(error.to_string())),
-        Err(_) => Err(ServerError::Failed(
-            "the server did not answer in time".to_owned(),
-        )),
-    }
+async fn answer<T>(call: impl Future<Output = Result<T, DialError>>) -> Result<T, ServerError> {
+    let answer = timeout(CALL_TIMEOUT, call).await;
+    Ok(answer.map_err(|_| ServerError::TimedOut)??)
 }

@@ -13,7 +13,7 @@ use crate::session::tokens::{PodTokens, TokenSource, TokenState};
 /// Returns the owners of the new files, or `None` if the volume must stay as it is: it has a token from before the agent's restart,
 /// and no other has arrived yet.
 ///
-/// A pod that has not started waits for its tokens, unless the server cannot issue any. `in_use`: it has started.
+/// A pod that has not started waits for its tokens. `in_use`: it has started.
 pub(super) fn add(
     volume: &Volume,
     pod: &Pod,
@@ -38,7 +38,6 @@ pub(super) fn add(
                 owners.extend(user.map(|user| (path.to_owned(), user)));
             }
             _ if dir.join(path).is_file() => return Ok(None),
-            Some(TokenState::Unsupported) => {}
             _ if in_use => {}
             Some(TokenState::Failed(why)) => {
                 return Err(VolumeError::Fetch(volume.name.clone(), what, why.clone()));
@@ -94,8 +93,6 @@ mod tests {
             (failed(), false, true, "no token"),
             (failed(), true, true, "unchanged"),
             (None, true, false, "unchanged"),
-            (Some(TokenState::Unsupported), false, false, "no token"),
-            (Some(TokenState::Unsupported), true, true, "unchanged"),
             (Some(TokenState::Issued("a".into())), true, true, "644 None"),
         ] {
             assert_eq!(check(&json!({}), state, has_file, in_use), expected);

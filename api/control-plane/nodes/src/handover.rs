@@ -30,7 +30,7 @@ const MAX_REPORTED_PODS: usize = 1_000;
 #[derive(Clone)]
 pub(super) enum Report {
     Awaited,
-    /// The agent is of an earlier release.
+    /// The node makes no reports, as a simulated one.
     Unsupported,
     Pods(Vec<UnassignedPod>),
 }

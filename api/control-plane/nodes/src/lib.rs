@@ -94,7 +94,6 @@ struct Session {
     sender: mpsc::Sender<ServerMessage>,
     heard: Instant,
     streams: BTreeMap<u64, streams::Open>,
-    serves_tunnels: bool,
     usage: Option<usage::Report>,
     /// Set to true to end the session: superseded, or this server hears no leader.
     end: watch::Sender<bool>,

@@ -98,7 +98,6 @@ impl Hub {
             sender: outbound.clone(),
             heard: Instant::now(),
             streams: BTreeMap::new(),
-            serves_tunnels: hello.serves_tunnels,
             usage: None,
             end: end.clone(),
         };
@@ -301,14 +300,7 @@ impl Hub {
                 agent_message::Kind::PodStatus(status) => reports.pod_status(status),
                 agent_message::Kind::PodGone(gone) => reports.pod_gone(gone),
                 agent_message::Kind::NodeStatus(status) => reports.node_status(status),
-                agent_message::Kind::PodEvent(event) => {
-                    if !hello.reports_needed_space
-                        && let Some(report) = writer.needed_space(&event)
-                    {
-                        reports.volume(report);
-                    }
-                    reports.pod_event(event);
-                }
+                agent_message::Kind::PodEvent(event) => reports.pod_event(event),
                 agent_message::Kind::VolumeReport(report) => reports.volume(report),
                 agent_message::Kind::UnassignedPods(report) => {
                     if report.epoch == epoch && report.cluster_id == cluster_id {
@@ -377,17 +369,13 @@ fn replaces_cluster_of(view: &View, hello: &Hello) -> bool {
 /// Refuses an agent that would refuse this cluster's Welcome, before its Node is registered as ready.
 fn check_cluster(view: &View, hello: &Hello) -> Result<(), String> {
     let (ours, theirs) = (view.cluster.to_string(), &hello.cluster_id);
-    if theirs.is_empty() || has_nodes_of(&ours, theirs) {
+    let may_move = || hello.lineage.is_some() && replaces_cluster_of(view, hello);
+    if theirs.is_empty() || has_nodes_of(&ours, theirs) || may_move() {
         return Ok(());
     }
-    let mismatch = format!("this is cluster {ours}, the agent belongs to {theirs}");
-    match (replaces_cluster_of(view, hello), &hello.lineage) {
-        (true, Some(_)) => Ok(()),
-        (true, None) => Err(format!(
-            "{mismatch}, and is too old to move to a restored cluster: upgrade it, or stop it and delete session.json in its data directory"
-        )),
-        (false, _) => Err(mismatch),
-    }
+    Err(format!(
+        "this is cluster {ours}, the agent belongs to {theirs}"
+    ))
 }
 
 impl From<ProposeError> for SessionEnd {

@@ -5,6 +5,7 @@ pub mod retention;
 mod routes;
 mod scrub_status;
 mod status;
+mod unsupported_agents;
 
 pub use routes::HistoryRoutes;
 pub use status::own_build;

@@ -45,6 +45,7 @@ pub(crate) fn serve(
     warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
     warnings.extend(retention::status::warnings(replica));
     warnings.extend(set_aside_warnings(replica));
+    warnings.extend(crate::unsupported_agents::warning(&view));
     warnings.extend(handover::warnings::all(&view, replica.now()));
     let mirror = mirror::status(&view, *call.registry().author_counts().borrow());
     warnings.extend(

@@ -62,13 +62,13 @@ impl Dialer for Recorder {
         Err(DialError::Config("this mock has no sessions".to_owned()))
     }
 
-    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+    async fn storage(&self, request: StorageRequest) -> Result<StorageResponse, DialError> {
         if let Some(Kind::SliceRemoval(removal)) = request.kind
             && !removal.of_all_others
         {
             lock(&self.0).extend(removal.drivers);
         }
-        Ok(Some(StorageResponse::default()))
+        Ok(StorageResponse::default())
     }
 }
 

@@ -45,20 +45,17 @@ impl Dialer for Server {
         Err(DialError::Config("this mock has no sessions".to_owned()))
     }
 
-    async fn issue_token(
-        &self,
-        asked: proto::TokenRequest,
-    ) -> Result<Option<proto::Token>, DialError> {
+    async fn issue_token(&self, asked: proto::TokenRequest) -> Result<proto::Token, DialError> {
         self.0.lock().unwrap().tokens_issued += 1;
-        Ok(Some(proto::Token {
+        Ok(proto::Token {
             token: format!("for {}", asked.audience),
             key_id: String::new(),
             clock_step: 0,
             expiration_seconds: asked.expiration_seconds,
-        }))
+        })
     }
 
-    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+    async fn storage(&self, request: StorageRequest) -> Result<StorageResponse, DialError> {
         let (mut cluster, mut response) = (self.0.lock().unwrap(), StorageResponse::default());
         if cluster.is_down {
             return Err(DialError::Config("the server is down".to_owned()));
@@ -101,7 +98,7 @@ impl Dialer for Server {
             }
             Kind::Expansion(expansion) => cluster.steps.push(expansion.step()),
         }
-        Ok(Some(response))
+        Ok(response)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::{ReportError, Writer};
 use crate::volumes::{self, VOLUMES};
-use agent_protocol::proto::{PodEvent, VolumeAction, VolumeOrder, VolumeReport};
+use agent_protocol::proto::{VolumeAction, VolumeOrder, VolumeReport};
 use eventstore::{Intent, Key, Object};
 use types::events::{InvolvedObject, Severity};
 use types::local_volume::{DISK_PRESSURE_ANNOTATION, LocalVolume, NAME_PREFIX, State};
@@ -14,7 +14,7 @@ fn key(order: &VolumeOrder) -> Key {
 }
 
 impl Writer {
-    /// An agent of release 0.2 does not repeat `kept_since_ms`.
+    /// Whether this order still stands, apart from its `kept_since_ms`.
     fn is_ordered(&self, volume: &Object, order: &VolumeOrder) -> bool {
         volumes::order(volume).is_some_and(|(node, own)| {
             node == self.node && own.uid == order.uid && own.action == order.action
@@ -25,23 +25,6 @@ impl Writer {
         let view = self.replica.view();
         let volume = view.get(&key(order));
         volume.is_some_and(|volume| self.is_ordered(volume, order))
-    }
-
-    /// The report that an agent of release 0.2 cannot make: each time that it is short of disk, it needs the oldest kept volume's space.
-    pub(crate) fn needed_space(&self, event: &PodEvent) -> Option<VolumeReport> {
-        let is_disk = ["ephemeral-storage", "inodes"]
-            .iter()
-            .any(|resource| event.message.ends_with(resource));
-        if event.reason != "EvictionThresholdMet" || !is_disk {
-            return None;
-        }
-        let orders = volumes::orders_of(&self.replica.view(), &self.node);
-        let kept = orders.into_iter().filter(|it| it.kept_since_ms.is_some());
-        Some(VolumeReport {
-            order: Some(kept.min_by_key(|order| order.kept_since_ms)?),
-            needs_space: true,
-            ..VolumeReport::default()
-        })
     }
 
     /// The reclaimer then orders the deletion. Nothing is written if a restore has taken the volume since.

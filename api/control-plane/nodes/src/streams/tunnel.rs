@@ -15,7 +15,7 @@ use agent_protocol::tunnel::{CHUNK_BYTES, FRAME_QUEUE, Frames, IDLE_TIMEOUT, pum
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use prost::Message;
-use seams::{ByteStream, NetworkError, Refusal, RefusalCode};
+use seams::{ByteStream, Refusal, RefusalCode};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -76,18 +76,11 @@ impl Hub {
         let outgoing = opening.chain(to_agent.map(encode)).boxed();
         let network = &self.replica().seams().network;
         let chunks = network.duplex(&peer, METHOD_TUNNEL, outgoing, PEER_TIMEOUT);
-        let mut chunks = chunks.await.map_err(|error| match error {
-            NetworkError::Refused {
-                code: RefusalCode::UnknownMethod,
-                ..
-            } => unsupported(&format!(
-                "{}, to which node {node:?} is connected,",
-                peer.name
-            )),
-            other => away(
+        let mut chunks = chunks.await.map_err(|error| {
+            away(
                 request.pool(),
-                format!("failed to reach node {node:?}: {other}"),
-            ),
+                format!("failed to reach node {node:?}: {error}"),
+            )
         })?;
         match timeout(PEER_TIMEOUT, chunks.next()).await {
             Ok(Some(outcome)) => unpack(outcome).map(|_| decode(chunks)),
@@ -127,9 +120,6 @@ impl Hub {
         {
             let mut sessions = self.sessions();
             let held = sessions.get_mut(&node).ok_or_else(disconnected)?;
-            if !held.serves_tunnels {
-                return Err(unsupported(&format!("the agent of node {node:?}")));
-            }
             let open = message(Kind::StreamOpen(StreamOpen {
                 id,
                 kind: Some(stream_open::Kind::Tunnel(request)),
@@ -201,15 +191,6 @@ fn away(pool: TunnelPool, message: String) -> StreamError {
             code: StreamError::AGENT_AWAY,
             message,
         },
-    }
-}
-
-fn unsupported(member: &str) -> StreamError {
-    StreamError {
-        code: 501,
-        message: format!(
-            "{member} runs a version without exec, attach, port-forward and proxy; upgrade it"
-        ),
     }
 }
 

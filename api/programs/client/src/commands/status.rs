@@ -265,6 +265,7 @@ fn text(summary: &Summary) -> String {
                 }
                 let warnings = status.warnings.iter().filter(|it| !shown.contains(*it));
                 warnings.for_each(|warning| note(warning));
+                shown.extend(status.warnings.iter().cloned());
             }
         }
     }

@@ -7,17 +7,14 @@ use agent_protocol::proto::{
 };
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
-use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use tokio::sync::mpsc::Receiver;
 
 use crate::harness::{Server, caller, cluster, server};
 use apiserver::node_streams::NodeStreams;
-use bytes::Bytes;
 use http::{Request, header};
 use http_body_util::Full;
-use nodes::{AgentIdentity, METHOD_TUNNEL, outbound};
+use nodes::{AgentIdentity, outbound};
 use serde_json::{Value, json};
-use std::sync::Arc;
 use std::time::Duration;
 
 const NAMESPACE: &str = "/api/v1/namespaces/default";
@@ -37,14 +34,13 @@ struct Agent {
 }
 
 impl Agent {
-    async fn connect(server: &Server, node: &str, serves_tunnels: bool) -> Self {
+    async fn connect(server: &Server, node: &str) -> Self {
         let ((up, inbound), (sender, mut down)) = (unbounded(), outbound());
         let (hub, identity) = (server.parts.hub.clone(), identity(node));
         tokio::spawn(async move { hub.serve(identity, inbound, sender).await });
         let hello = Hello {
             node_name: node.to_owned(),
             node: json!({"metadata": {"name": node}}).to_string().into(),
-            serves_tunnels,
             ..Hello::default()
         };
         let kind = Some(agent_message::Kind::Hello(hello));
@@ -178,7 +174,7 @@ async fn invalid_requests_are_refused_with_their_cause() {
 async fn the_node_proxy_is_authorized_and_reaches_the_agent_from_any_server() {
     let servers = cluster(3).await;
     let server = &servers[0];
-    let mut agent = Agent::connect(server, "n1", true).await;
+    let mut agent = Agent::connect(server, "n1").await;
     create(server, "/api/v1/nodes", json!({"metadata": {"name": "n2"}})).await;
     let rows = r#"
         nodes/none/proxy/metrics => 404 nodes "none" not found
@@ -196,84 +192,54 @@ async fn the_node_proxy_is_authorized_and_reaches_the_agent_from_any_server() {
     let message = status["message"].as_str().unwrap();
     assert!(code == 403 && message.contains("nodes/proxy"), "{status}");
 
-    // The answer of an agent that predates the node proxy.
     for server in &servers {
         let (answer, ()) = tokio::join!(upgrade(server, "GET", path), async {
             let kind = Some(agent_message::Kind::StreamData(StreamData {
                 id: agent.asked().await.id,
                 end: true,
-                error: Some("pod \"\" not found on this node".to_owned()),
-                error_code: 404,
+                error: Some("connection refused".to_owned()),
+                error_code: 502,
                 ..StreamData::default()
             }));
             agent.up.unbounded_send(AgentMessage { kind }).unwrap();
         });
-        let is_explained = answer.ends_with("without the node proxy; upgrade it");
-        assert!(answer.starts_with("501 ") && is_explained, "{answer}");
-    }
-}
-
-/// A server that does not know the method.
-struct PreviousRelease;
-
-#[async_trait::async_trait]
-impl Handler for PreviousRelease {
-    async fn call(&self, _: &PeerIdentity, method: &str, _: Bytes) -> Result<Bytes, Refusal> {
-        Err(Refusal::new(RefusalCode::UnknownMethod, method))
-    }
-
-    async fn stream(
-        &self,
-        _: &PeerIdentity,
-        method: &str,
-        _: Bytes,
-    ) -> Result<ByteStream, Refusal> {
-        Err(Refusal::new(RefusalCode::UnknownMethod, method))
+        assert_eq!(answer, "502 connection refused");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusals_of_agents_and_older_members_reach_the_client() {
-    const UPGRADE: &str = "runs a version without exec, attach, port-forward and proxy; upgrade it";
+async fn refusals_of_agents_reach_the_client() {
     let servers = cluster(3).await;
-    let _old = Agent::connect(&servers[0], "old", false).await;
-    let mut new = Agent::connect(&servers[0], "new", true).await;
-    create_pod(&servers[0], "old").await;
-    create_pod(&servers[0], "new").await;
+    let mut agent = Agent::connect(&servers[0], "n1").await;
+    create_pod(&servers[0], "n1").await;
     for server in &servers {
-        let expected = format!("501 the agent of node \"old\" {UPGRADE}");
-        assert_eq!(exec(server, "old").await, expected);
-        let (answer, ()) = tokio::join!(exec(server, "new"), async {
+        let (answer, ()) = tokio::join!(exec(server, "n1"), async {
             let kind = Some(agent_message::Kind::StreamData(StreamData {
-                id: new.asked().await.id,
+                id: agent.asked().await.id,
                 end: true,
                 error: Some("not running".to_owned()),
                 error_code: 400,
                 ..StreamData::default()
             }));
-            new.up.unbounded_send(AgentMessage { kind }).unwrap();
+            agent.up.unbounded_send(AgentMessage { kind }).unwrap();
         });
         assert_eq!(answer, "400 not running");
     }
-    let holder = servers[0].replica().node();
-    holder.handle(METHOD_TUNNEL, Arc::new(PreviousRelease));
-    let expected = format!("501 server-1, to which node \"new\" is connected, {UPGRADE}");
-    assert_eq!(exec(&servers[1], "new").await, expected);
 
     // A session that ends does not leave the client waiting.
-    let (answer, ()) = tokio::join!(exec(&servers[0], "new"), async {
-        new.asked().await;
-        new.up.close_channel();
+    let (answer, ()) = tokio::join!(exec(&servers[0], "n1"), async {
+        agent.asked().await;
+        agent.up.close_channel();
     });
-    assert_eq!(answer, "503 the agent of node \"new\" is not connected");
+    assert_eq!(answer, "503 the agent of node \"n1\" is not connected");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_asked_node_accepts_a_tunnel_and_tunnels_are_bounded() {
     let server = server().await;
     let hub = &server.parts.hub;
-    let mut agent = Agent::connect(&server, "n1", true).await;
-    let _other = Agent::connect(&server, "n2", true).await;
+    let mut agent = Agent::connect(&server, "n1").await;
+    let _other = Agent::connect(&server, "n2").await;
     create_pod(&server, "n1").await;
     let request = TunnelRequest {
         node_name: "n1".to_owned(),

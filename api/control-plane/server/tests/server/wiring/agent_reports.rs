@@ -6,6 +6,7 @@ mod mirror_pods;
 mod pod_cidrs;
 mod resume;
 mod unreadable_secrets;
+mod unsupported;
 
 use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, deny, on, unreachable, when};
 use crate::harness::{Server, deep_managed_fields, server};

@@ -47,16 +47,7 @@ pub(super) async fn open(
     let holder = call.user.share_holder().to_owned();
     let request = TunnelRequest { holder, ..request };
     let opened = call.api.node_streams().tunnel(request).await;
-    opened.map_err(|error| match error.code {
-        // An earlier release drops the target that it does not know, and looks for a pod without a name.
-        404 => log::refusal(
-            501,
-            format!(
-                "the agent of node {node:?}, or the server that it is connected to, runs a version without the node proxy; upgrade it"
-            ),
-        ),
-        code => log::refusal(code, error.message),
-    })
+    opened.map_err(|error| log::refusal(error.code, error.message))
 }
 
 #[cfg(test)]

@@ -49,15 +49,7 @@ async fn disk_pressure_deletes_only_the_nodes_own_kept_volumes() {
     }
     assert_eq!(next_order(&mut agent, deletes).await.id, named.id);
 
-    // An agent of release 0.2 only sends this Event.
-    agent.send(Up::PodEvent(PodEvent {
-        r#type: "Warning".to_owned(),
-        reason: "EvictionThresholdMet".to_owned(),
-        message: "Attempting to reclaim ephemeral-storage".to_owned(),
-        ..PodEvent::default()
-    }));
-    assert_eq!(next_order(&mut agent, deletes).await.id, oldest.id);
-    for order in [foreign, released_again] {
+    for order in [foreign, oldest, released_again] {
         let (_, volume) = server.get(&format!("{VOLUMES}/pvc-{}", order.id)).await;
         assert!(local_volume::LocalVolume::read(&volume).unwrap().is_kept);
         assert!(volume["metadata"]["annotations"][DISK_PRESSURE_ANNOTATION].is_null());

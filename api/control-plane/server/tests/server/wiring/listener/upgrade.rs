@@ -22,7 +22,6 @@ async fn start_echoing_agent(channel: Channel) {
     let hello = agent_message::Kind::Hello(Hello {
         node_name: "a".to_owned(),
         node: b"{}".to_vec(),
-        serves_tunnels: true,
         ..Hello::default()
     });
     let heartbeats = stream::repeat(()).then(|()| async {
