@@ -69,8 +69,11 @@ def released_history(session: Session) -> None:
 
 def state(session: Session) -> None:
     session.wait("GET status", lambda it: it["archive"]["files"] and it["archive"]["revision"] == it["revision"])
+    status = session.record("GET status", by_type="term applied level files bytes lagS")
+    # The data has nodes of 0.2, of whose agents the last release does not warn.
+    status["warnings"] = [it for it in status["warnings"] if not it.startswith("agents before 0.6 are unsupported")]
     for answer in [
-        session.record("GET status", by_type="term applied level files bytes lagS"),
+        status,
         session.record("GET verify", by_type="events versions")[-1],
         session.record("GET checkpoint", by_type="signature certificates"),
     ]:
