@@ -286,9 +286,9 @@ async fn nothing_is_created_until_the_network_is_ready() {
     let mut bench = bench();
     let waiting = Attachment::Waiting("no pod CIDR".into());
     let (attachment, attached) = watch::channel(waiting.clone());
-    let (services, old_server) = (watch::channel(None).1, watch::channel(true).1);
+    let services = watch::channel(Some(Default::default())).1;
     Arc::get_mut(&mut bench.context).unwrap().facts.network =
-        PodNetwork::connected(Default::default(), services, old_server, attached);
+        PodNetwork::connected(Default::default(), services, attached);
     let (handle, _task) = spawn(bench.context.clone(), pod(None), 1);
     until(&bench, "told", |kind| {
         matches!(kind, Kind::PodEvent(event) if event.reason == "NetworkNotReady" && event.message.ends_with("no pod CIDR"))

@@ -36,7 +36,7 @@ pub(super) fn choose(
         }
     }
     if donors.is_empty() {
-        return Err(no_donor(name, others, &unfit.join(", ")));
+        return Err(no_donor(others, &unfit.join(", ")));
     }
     // A donor reads its whole database twice, and its checkpoint keeps replaced files on its disk.
     donors.sort_by_key(|(peer, health)| (health.low_on_space, Some(peer.id) == situation.leader));
@@ -74,7 +74,7 @@ fn as_donor(answer: &Option<Health>, own: &Health) -> Result<Health, &'static st
     }
 }
 
-fn no_donor(name: &str, others: &[(Member, Option<Health>)], unfit: &str) -> String {
+fn no_donor(others: &[(Member, Option<Health>)], unfit: &str) -> String {
     if others.is_empty() {
         return format!("it is the only server. To repair it, {RECOVER_FROM_BACKUP}");
     }
