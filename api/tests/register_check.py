@@ -7,6 +7,7 @@ The seed draws the faults and the requests, but their timing differs from run to
 import argparse
 import collections
 import contextlib
+import os
 import pickle
 import shutil
 import signal
@@ -51,6 +52,8 @@ def report(record: Record, verdict: checker.Verdict, fault_count: int, seconds: 
 def run(folder: Path, options: Options, cleanup: contextlib.ExitStack) -> None:
     flags = kill_loop.SERVER_FLAGS if options.is_kill_loop else fault_run.SERVER_FLAGS
     bulk_pause_s = kill_loop.BULK_PAUSE_S if options.is_kill_loop else fault_run.BULK_PAUSE_S
+    # The format level then rises among the faults, once the last server is upgraded.
+    os.environ["RECKON_MANUAL_UPGRADE"] = "false"
     cluster = Cluster(folder, options.upgrade_from or options.program, flags, cleanup)
     workload = Workload(cluster, options.seed, bulk_pause_s, cleanup)
 

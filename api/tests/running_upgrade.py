@@ -214,8 +214,6 @@ def main() -> str | None:
     # A client that other work keeps from running would count as stalled.
     with contextlib.suppress(PermissionError):
         os.nice(-10)
-    # The format level stays at the release's, which allows the rollback.
-    os.environ["RECKON_MANUAL_UPGRADE"] = "true"
 
     folder = Path(tempfile.mkdtemp(prefix="upgrade"))
     print(f"The logs are in {folder}, and stay after a failure.")

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{Digest, Envelope, Intent, Text, VERSION_CREDENTIAL, VERSION_FACTS, sentences};
+use crate::{Digest, Envelope, Intent, Text, sentences};
 
 /// A reader ignores the fields that it does not know. Existing ones never change their meaning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,21 +88,6 @@ impl StoredFacts {
             .and_then(|json| serde_json::from_str(json).ok())
             .unwrap_or_default()
     }
-
-    /// Without the facts that a log of this level must not have.
-    #[must_use]
-    pub fn for_level(self, level: u32) -> Self {
-        if level >= VERSION_CREDENTIAL {
-            return self;
-        }
-        if level < VERSION_FACTS {
-            return Self::default();
-        }
-        Self::from(Facts {
-            credential: None,
-            ..self.read()
-        })
-    }
 }
 
 impl From<Facts> for StoredFacts {
@@ -149,22 +134,6 @@ impl Envelope {
 mod tests {
     use super::*;
     use crate::{Cause, decode, encode};
-
-    #[test]
-    fn a_fact_is_not_written_below_its_level() {
-        let facts = StoredFacts::from(Facts {
-            command: Some("kubectl apply".into()),
-            credential: Some("JTI=7".into()),
-            ..Facts::default()
-        });
-        for (level, expected) in [
-            (7, "{}"),
-            (9, r#"{"command":"kubectl apply"}"#),
-            (10, r#"{"command":"kubectl apply","credential":"JTI=7"}"#),
-        ] {
-            assert_eq!(format!("{:?}", facts.clone().for_level(level)), expected);
-        }
-    }
 
     #[test]
     fn unknown_facts_keep_their_bytes_and_none_take_no_space() {

@@ -6,6 +6,7 @@ use crate::{BackupSource, Intent, Operation};
 
 const UNDO: &str = "Undo ";
 const REPORT: &str = "report ";
+/// Only releases before 0.7 wrote this.
 const PARTIAL_BOOTSTRAP: &str = "Bootstrap the cluster while a member is unreachable";
 const BEFORE_REVISION: &str = "Restore as of revision ";
 const BEFORE_CLUSTER: &str = " of cluster ";
@@ -15,12 +16,6 @@ const BEFORE_URL: &str = ", from the backup ";
 pub fn undo(selection: impl Display) -> Intent {
     Intent::Reconcile {
         what: format!("{UNDO}{selection}").into(),
-    }
-}
-
-pub fn partial_bootstrap() -> Intent {
-    Intent::Reconcile {
-        what: PARTIAL_BOOTSTRAP.into(),
     }
 }
 

@@ -39,11 +39,6 @@ pub const VERSION_FACTS: u32 = 8;
 
 /// From this level on, a recovered cluster records which pods of its predecessor may still run.
 pub const VERSION_HANDOVER: u32 = 9;
-/// From this level, servers record which accesses they record, and the refusals of people.
-pub const VERSION_COVERAGE: u32 = 9;
-
-/// From this level on, events name their request's credential, and servers record every sort of refusal.
-pub const VERSION_CREDENTIAL: u32 = 10;
 
 /// From this level on, the log records which member has a recovery key that nobody has collected.
 pub const VERSION_KEY_CUSTODY: u32 = 11;

@@ -522,7 +522,9 @@ impl SimCluster {
             max_outcomes: MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
             max_walk: self.max_walk,
+            // The level then rises among the faults.
             manual_upgrade: false,
+            packs_history: true,
             manifests_dir: None,
             virtual_ip: None,
             recovery: None,

@@ -151,8 +151,7 @@ impl Mistakes {
     }
 
     async fn start_clone(&mut self, cluster: &SimCluster) {
-        // Below that level, nothing keeps a copy out of the archive.
-        if self.clone.is_some() || !is_upgraded(cluster) {
+        if self.clone.is_some() {
             return;
         }
         tracing::info!("cloning all machines");
@@ -192,7 +191,7 @@ impl Mistakes {
                 .inspect(|(index, image)| image.copy_from(&cluster.servers[*index].disks));
             return Ok(());
         };
-        if cluster.members().count() < 3 || faults.has_lasting() || !is_upgraded(cluster) {
+        if cluster.members().count() < 3 || faults.has_lasting() {
             return Ok(());
         }
         faults.heal_all_but_lasting(cluster).await;
@@ -342,12 +341,6 @@ impl Mistakes {
         }
         Ok(())
     }
-}
-
-fn is_upgraded(cluster: &SimCluster) -> bool {
-    cluster
-        .alive()
-        .any(|(.., parts)| parts.replica.view().level >= eventstore::VERSION_OWNERSHIP)
 }
 
 /// Its disk would lead a history of its own and be fenced, which this judge forbids. The scenario of seed 291 covers that.

@@ -67,6 +67,8 @@ def check(peer: Peer) -> None:
     change(peer, "eve")
     names = [[it["metadata"]["name"] for it in api.get(MAPS)["items"]] for api in [peer.source, peer.mirror]]
     assert names[0] == names[1], names
+    assert peer.mirror.get("/reckon/v1/upgrade")["level"] == 10
+    assert "Raised the format level from 10" in peer.mirror.run("reckon upgrade finish")
     peer.mirror.run("reckon verify")
     print(f"{len(expected['past'])} lists, {len(expected['history'])} changes and {len(expected['gaps'])} gaps are as released")
 

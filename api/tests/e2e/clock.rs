@@ -246,15 +246,3 @@ fn time_that_occurred_twice_names_its_revisions() {
     }
     assert!(fs::read_dir(recovered).is_err());
 }
-
-#[test]
-#[ignore = "system"]
-fn correction_needs_an_upgraded_cluster() {
-    let (cluster, _clock) = start(0, &["--max-level=6"]);
-    check_output(
-        &cluster,
-        "clock correct",
-        false,
-        "upgrade every server first",
-    );
-}

@@ -113,57 +113,30 @@ fn the_garbage_collector_deletes_only_what_has_provably_no_owner() {
 /// The node has no agent, so `delete --force` plays the agent's last act.
 #[test]
 #[ignore = "system"]
-fn a_pod_goes_with_its_last_finalizer_from_level_3_even_if_it_got_stuck_before() {
+fn a_pod_goes_with_its_last_finalizer_after_its_grace_period() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--max-level", "2"],
+        flags: &["--servers=1"],
     });
     create(&cluster, "Node", json!({"metadata": {"name": "bare"}}));
-    let force_delete = |cluster: &Cluster, pod: &str| {
-        cluster.kubectl(&["delete", pod, "--force", "--grace-period=0", "--wait=false"]);
-        cluster.kubectl_json(&["get", pod])["metadata"]["deletionGracePeriodSeconds"].clone()
-    };
-    let outlive_grace = |cluster: &Cluster, name: &str| {
-        let spec = json!({
-            "nodeName": "bare", "terminationGracePeriodSeconds": 1, "tolerations": [{"operator": "Exists"}],
-            "containers": [{"name": "main", "image": "reckon.test/web:v1"}],
-        });
-        create(
-            cluster,
-            "Pod",
-            json!({"metadata": {"name": name, "finalizers": ["example.com/hold"]}, "spec": spec}),
-        );
-        cluster.kubectl(&["delete", "pod", name, "--wait=false"]);
-        std::thread::sleep(Duration::from_secs(2));
-    };
-    outlive_grace(&cluster, "stuck");
-    assert_eq!(
-        force_delete(&cluster, "pod/stuck"),
-        1,
-        "level 2 is as released"
-    );
-
-    cluster.stop();
-    cluster.set("--max-level", "3");
-    cluster.up();
-    wait::until("level 3", 30, || {
-        let status = cluster.status();
-        let risen = (0..3).all(|index| status["members"][index]["level"] == 3);
-        if risen { Ok(()) } else { Err(status) }
+    let spec = json!({
+        "nodeName": "bare", "terminationGracePeriodSeconds": 1, "tolerations": [{"operator": "Exists"}],
+        "containers": [{"name": "main", "image": "reckon.test/web:v1"}],
     });
-    outlive_grace(&cluster, "fresh");
-    for pod in ["pod/stuck", "pod/fresh"] {
-        assert_eq!(force_delete(&cluster, pod), 0, "{pod}");
-        cluster.kubectl(&[
-            "patch",
-            pod,
-            "--type=merge",
-            "-p",
-            r#"{"metadata":{"finalizers":null}}"#,
-        ]);
-        assert!(!exists(&cluster, &[pod]), "{pod}");
-    }
+    let metadata = json!({"name": "late", "finalizers": ["example.com/hold"]});
+    create(&cluster, "Pod", json!({"metadata": metadata, "spec": spec}));
+    let pod = "pod/late";
+    cluster.kubectl(&["delete", pod, "--wait=false"]);
+    std::thread::sleep(Duration::from_secs(2));
+
+    cluster.kubectl(&["delete", pod, "--force", "--grace-period=0", "--wait=false"]);
+    let metadata = &cluster.kubectl_json(&["get", pod])["metadata"];
+    assert_eq!(metadata["deletionGracePeriodSeconds"], 0);
+
+    let patch = r#"{"metadata":{"finalizers":null}}"#;
+    cluster.kubectl(&["patch", pod, "--type=merge", "-p", patch]);
+    assert!(!exists(&cluster, &[pod]));
     cluster.reckon_json(&["verify"]);
     cluster.stop();
 }

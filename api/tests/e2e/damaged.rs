@@ -18,11 +18,11 @@ use crate::members::wait_for;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// So that state reaches its files soon. The log is kept: a server that is sent a snapshot has nothing damaged left. Without the
-/// background check and the packing of level 7, only the test reads old versions.
+/// background check and packing, only the test reads old versions.
 const SNAPSHOTS: &[&str] = &[
     "--snapshot-log-bytes=65536",
     "--scrub-rate=0",
-    "--max-level=6",
+    "--no-packing",
 ];
 const NUMBER: u16 = 3;
 const NAME: &str = "server-3";

@@ -335,32 +335,6 @@ fn a_replaced_recovery_key_follows_a_new_ca_and_a_recovery_from_disk() {
 }
 
 #[test]
-fn below_level_6_there_is_no_recovery_key() {
-    let cluster = Cluster::start(Options {
-        agents: 0,
-        simulated_nodes: 0,
-        flags: &["--servers", "1", "--max-level", "5"],
-    });
-    let (key, backups) = (cluster.path("key"), cluster.path("backups"));
-    assert_refused(
-        &cluster.reckon(&["recovery-key", "create", &text(&key)]),
-        "upgrade every server",
-    );
-    let made = cluster.reckon_json(&[
-        "backup",
-        "create",
-        "--to",
-        &format!("file://{}", text(&backups)),
-    ]);
-    let backup = backups.join(made["cluster"].as_str().unwrap());
-    assert!(backup.exists() && !backup.join("recovery").exists() && !key.exists());
-    assert_eq!(
-        cluster.status()["recovery"].get("keyId"),
-        Some(&Value::Null)
-    );
-}
-
-#[test]
 #[ignore = "system"]
 fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
     let place = tempfile::tempdir().unwrap();

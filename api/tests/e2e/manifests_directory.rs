@@ -504,22 +504,6 @@ fn edits_restores_and_recoveries_last_until_the_file_changes() {
 
 #[test]
 #[ignore = "system"]
-fn nothing_is_applied_before_an_upgrade_is_finished() {
-    let site = Site::new();
-    put(&site, 1, "app.yaml", map("app", "a"));
-    let mut server = site.server(1, "--init --max-level 6");
-    wait_for_event(
-        &site,
-        "manifests need format level 7, but the cluster is at 6",
-    );
-    assert_eq!(maps(&site), "");
-    server.stop(Signal::SIGTERM);
-    let _upgraded = site.server(1, "--init");
-    wait_for_value(&site, "app", "a");
-}
-
-#[test]
-#[ignore = "system"]
 fn a_fork_and_a_mirror_apply_nothing() {
     let site = Site::new();
     let _source = site.server(1, "--init");

@@ -1,6 +1,7 @@
 //! A running cluster of the last release is upgraded one process at a time, and no pod restarts. The own API answers as that release did.
 
 mod load;
+mod never_raised;
 mod page;
 mod rollback;
 mod snapshots;
@@ -117,6 +118,7 @@ fn upgrade(release: Release) {
 
     versions_become(&cluster, release, [true; 3]);
     commands_work(&cluster, released);
+    assert_eq!(level(&cluster), release.level());
     command(&cluster, reckon(), "upgrade finish");
     wait::until("the newest format level", 60, || {
         let level = level(&cluster);

@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::harness::cluster::{Cluster, Options, reckon, said_by};
-use crate::harness::wait;
 
 fn replay(cluster: &Cluster, arguments: &[&str]) -> String {
     let output = cluster.reckon(&[&["replay"], arguments].concat());
@@ -39,7 +38,7 @@ fn a_breakpoint_stops_at_the_same_decision_live_and_in_a_backup() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 2,
-        flags: &["--max-level", "3"],
+        flags: &[],
     });
     cluster.kubectl(&[
         "create",
@@ -49,18 +48,6 @@ fn a_breakpoint_stops_at_the_same_decision_live_and_in_a_backup() {
         "--replicas=2",
     ]);
     rolled_out(&cluster);
-    let summary = cluster.reckon_json(&["replay"]);
-    assert!(summary["equalByEvents"].as_u64() > Some(0), "{summary}");
-    assert_eq!(summary["equal"], summary["equalByEvents"], "{summary}");
-
-    cluster.stop();
-    cluster.set("--max-level", "4");
-    cluster.up();
-    wait::until("level 4", 30, || {
-        let status = cluster.status();
-        let risen = (0..3).all(|index| status["members"][index]["level"] == 4);
-        if risen { Ok(()) } else { Err(status) }
-    });
     let patch =
         r#"--patch={"spec":{"replicas":5},"metadata":{"annotations":{"note":"a\u001b[2Jb"}}}"#;
     let scaled = cluster.kubectl_json(&["patch", "deployment/web", patch]);

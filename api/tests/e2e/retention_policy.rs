@@ -1,4 +1,4 @@
-//! `reckon retention` and `reckon usage` on a real cluster: one that is new, and one that is upgraded.
+//! `reckon retention` and `reckon usage` on a real cluster.
 
 use std::process::Command;
 
@@ -105,32 +105,6 @@ fn the_policy_is_set_at_run_time_and_survives_a_crash() {
         horizon.filter(|horizon| *horizon > 150).ok_or(status)
     });
     cluster.reckon_json(&["verify"]);
-    cluster.stop();
-}
-
-#[test]
-fn an_upgraded_cluster_has_no_policy_until_it_is_told() {
-    let mut cluster = one_server(&["--max-level", "6"]);
-    let refusal = "needs format level 7, but the cluster is at 6";
-    says(&cluster, "retention set --all 1d", false, &[refusal]);
-    cluster.stop();
-    cluster.set("--max-level", "7");
-    cluster.up();
-    wait::until("the level to rise", 60, || {
-        let status = cluster.status();
-        (status["members"][0]["level"] == 7)
-            .then_some(())
-            .ok_or(status)
-    });
-    says(
-        &cluster,
-        "retention",
-        true,
-        &["has no policy", "max size           off"],
-    );
-    let policy = cluster.reckon_json(&["retention", "set", "--defaults"]);
-    assert_eq!(policy["renewals"], "1h");
-    assert!(policy["maxBytes"].is_u64(), "{policy}");
     cluster.stop();
 }
 

@@ -1,7 +1,7 @@
-//! A rolling upgrade from one level of the log to the next, server by server, under writes; and a server that is too old for it, or is
-//! there from the beginning.
+//! A rolling upgrade from one format level to the next, under writes; a server that is too old for it; and the level of a new cluster.
 
 mod manual;
+mod released_data;
 
 use std::fs;
 use std::process::Command;
@@ -18,23 +18,23 @@ use crate::harness::writes::Writes;
 
 /// The highest format level of this program.
 const LEVEL: u64 = eventstore::MAX_SUPPORTED_VERSION as u64;
+const FLOOR: u64 = replica::level_floor::FLOOR as u64;
 /// Every 5 s the leader looks whether all can read the next level, and asks each for 2 s at the most.
 const LOOK: Duration = Duration::from_secs(8);
 
 #[test]
-fn server_by_server_to_the_next_level() {
+fn without_manual_upgrade_the_level_rises_after_the_last_server() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--no-restart", "--max-level", "1"],
+        flags: &[
+            "--no-restart",
+            "--max-level",
+            "10",
+            "--manual-upgrade=false",
+        ],
     });
-    assert_eq!(levels(&cluster), [1, 1, 1]);
-    let early = cluster.reckon(&["hold", "early", "--at", "oldest"]);
-    let said = said_by(&early);
-    assert!(
-        !early.status.success() && said.contains("every server must be upgraded first"),
-        "{said}"
-    );
+    assert_eq!(levels(&cluster), [FLOOR; 3]);
 
     let writes = Writes::start(&cluster, "rolling");
     let mut servers = Vec::new();
@@ -44,7 +44,7 @@ fn server_by_server_to_the_next_level() {
         }
         assert_eq!(
             levels(&cluster),
-            [1, 1, 1],
+            [FLOOR; 3],
             "the level rose while an old server was there"
         );
         writes.check_go_on(&format!("before server-{number} is upgraded"));
@@ -63,7 +63,6 @@ fn server_by_server_to_the_next_level() {
     acknowledged.check_nothing_stopped();
     cluster.wait_until_level();
     acknowledged.check_present(&cluster);
-    cluster.reckon_json(&["hold", "late", "--at", "now"]);
     cluster.reckon_json(&["verify"]);
 
     // An old program on the new log stops before it applies any of it, and says what to do.
@@ -71,7 +70,7 @@ fn server_by_server_to_the_next_level() {
     let command = third.end();
     let old = Command::new(reckon())
         .args(&command)
-        .args(["--max-level", "1"])
+        .args(["--max-level", "10"])
         .output()
         .unwrap();
     let said = said_by(&old);
@@ -91,68 +90,36 @@ fn server_by_server_to_the_next_level() {
     cluster.stop();
 }
 
-/// A new cluster of old and new servers: a new one founds it, and not so that the old one can't take part.
 #[test]
 #[ignore = "system"]
-fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
-    let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
-    let leader = cluster.leader();
-    let old = ["--max-level", "1"].map(str::to_owned);
-    servers.push(Server::start(&cluster, &[&commands[2][..], &old].concat()));
-    for number in 1..=3 {
-        cluster.wait_until_serving(number);
-    }
-    thread::sleep(LOOK);
-    assert_eq!(levels(&cluster), [1, 1, 1], "{leader} founded it");
-    cluster.kubectl(&["create", "configmap", "early"]);
-    cluster.wait_until_level();
-
-    servers.pop().unwrap().end();
-    servers.push(Server::start(&cluster, &commands[2]));
-    rises(&cluster);
-    cluster.kubectl(&["get", "configmap", "early"]);
-    cluster.wait_until_level();
-    for server in servers {
-        server.end();
-    }
-    cluster.stop();
-}
-
-#[test]
-#[ignore = "system"]
-fn a_new_cluster_with_a_late_member_gets_the_default_retention() {
-    let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
-    let policy = || {
-        let output = cluster.reckon(&["retention", "-o", "json"]);
-        serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()
-    };
+fn a_new_cluster_without_its_third_server_refuses_nothing() {
+    let (mut cluster, servers) = two_of_three_on_empty_disks();
     cluster.wait_until_serving(1);
-    cluster.kubectl(&["create", "configmap", "early"]);
-    assert_eq!(policy()["recorded"], false);
+    cluster.wait_until_serving(2);
+    assert_eq!(levels(&cluster), [LEVEL; 2]);
 
-    // Only the log can tell the next leader that the cluster is new.
-    for server in servers {
-        server.end();
-    }
-    servers = Vec::from_iter(
-        commands
-            .iter()
-            .map(|command| Server::start(&cluster, command)),
-    );
-    let recorded = wait::until("the default retention", 60, || match policy() {
-        policy if policy["recorded"] == true => Ok(policy),
-        policy => Err(policy),
+    cluster.kubectl(&["create", "job", "once", "--image=busybox"]);
+    assert_eq!(cluster.reckon_json(&["retention"])["renewals"], "1h");
+    says(&cluster, "retention set --all 90d --yes");
+    wait::until("the first recovery key", 30, || {
+        let status = cluster.status();
+        let has_key = status["recovery"]["keyId"].is_string();
+        has_key.then_some(()).ok_or(status)
     });
-    assert_eq!(recorded["renewals"], "1h");
-    assert!(recorded["maxBytes"].is_u64(), "{recorded}");
-    for server in servers {
-        server.end();
-    }
+    let key = cluster.path("new.key");
+    says(&cluster, &format!("recovery-key replace {}", key.display()));
+    drop(servers);
     cluster.stop();
 }
 
-/// Also returns the start commands of all three servers.
-fn two_of_three_on_empty_disks() -> (Cluster, Vec<Vec<String>>, Vec<Server>) {
+/// The output of a command that must succeed.
+fn says(cluster: &Cluster, line: &str) -> String {
+    let output = cluster.reckon(&Vec::from_iter(line.split(' ')));
+    assert!(output.status.success(), "{line}: {}", said_by(&output));
+    said_by(&output)
+}
+
+fn two_of_three_on_empty_disks() -> (Cluster, Vec<Server>) {
     let cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
@@ -167,7 +134,7 @@ fn two_of_three_on_empty_disks() -> (Cluster, Vec<Vec<String>>, Vec<Server>) {
         .iter()
         .map(|command| Server::start(&cluster, command))
         .collect();
-    (cluster, commands, servers)
+    (cluster, servers)
 }
 
 fn rises(cluster: &Cluster) {

@@ -40,27 +40,6 @@ def on_terminal(command: str, answer: str) -> str:
     return f"echo {answer} | SHELL=/bin/sh script -qec {shlex.quote(command)} /dev/null"
 
 
-def nothing_new_is_written_below_level_10(own: Server) -> None:
-    own.start("--max-level=9")
-    early = own.user("early")
-    early.run("! kubectl get nodes; ! kubectl --as admin get --raw /api")
-    own.admin.run("kubectl create configmap early")
-    found = own.admin.get("/reckon/v1/changes?access=true")["items"]
-    assert [it["access"]["detail"][:16] for it in found if it["verb"] == "denied"] == ["403: cannot list"]
-    assert not any("credential" in it["actor"] or "refusal" in it.get("access", {}) for it in found)
-    search = f"reckon history -A --credential {certificate_id(own.admin)}"
-    shows(own.admin, search, "^Nothing matches.*the ids of credentials, which need format level 10")
-
-    own.stop()
-    own.start()
-    until("the level has risen", lambda: "the ids of credentials before 20" in own.admin.run(search))
-    own.admin.run("kubectl create configmap late")
-    shows(own.admin, search, "configmap/late")
-    shows(own.admin, "reckon history -A --verb denied", "early.*Not seen.*some sorts of refusal before 20")
-    own.stop()
-    own.admin.run("rm -r data")
-
-
 def a_time_without_recording_is_named(own: Server) -> None:
     own.start("--no-access-history")
     own.admin.run("kubectl create secret generic db --from-literal password=sample; kubectl get secret db -o yaml")
@@ -292,7 +271,7 @@ def nothing_is_destroyed_by_a_typo(own: Server) -> None:
 
 if __name__ == "__main__":
     with server(sys.argv[1]) as one:
-        for part in [nothing_new_is_written_below_level_10, a_time_without_recording_is_named, a_refused_person_is_listed, no_read_is_dated_after_a_revocation,
+        for part in [a_time_without_recording_is_named, a_refused_person_is_listed, no_read_is_dated_after_a_revocation,
                      an_auditor_gets_the_usual_evidence, every_sort_of_refusal_is_listed, one_row_has_the_whole_story, the_recipes_work,
                      holders_cost_as_much_as_their_number, small_requests_work, nothing_is_destroyed_by_a_typo, pruned_and_lost_time_is_outside]:
             part(one)

@@ -1,11 +1,8 @@
 //! What a seed draws before its run starts.
 
 use crate::injected_bugs::InjectedBug;
-use eventstore::{MAX_SUPPORTED_VERSION, VERSION_HANDOVER};
+use eventstore::MAX_SUPPORTED_VERSION;
 use fakes::SimRng;
-
-/// From this format level on, servers prove their ancestry. Below it they compare digests, as a best effort.
-pub const PROVING_LEVEL: u32 = VERSION_HANDOVER;
 
 /// The streams of a seed's random numbers. Those of clients and machines are the first of a range.
 pub mod stream {
@@ -23,9 +20,7 @@ pub mod stream {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
     Current,
-    /// The cluster stays below [`PROVING_LEVEL`].
-    Previous,
-    /// The cluster starts below [`PROVING_LEVEL`], and its servers are upgraded during the faults.
+    /// The cluster starts at the previous format level, and its servers are upgraded during the faults.
     Upgraded,
 }
 
@@ -57,8 +52,7 @@ impl Options {
         let servers = rng.one_of(&[1, 3, 3, 3, 3, 3, 3, 3, 5, 5]);
         let changes_members = rng.below(4) == 0;
         let release = match rng.below(12) {
-            0 => Release::Previous,
-            1 => Release::Upgraded,
+            0 | 1 => Release::Upgraded,
             _ => Release::Current,
         };
         let rollbacks = match release {
@@ -83,7 +77,7 @@ impl Options {
     pub fn first_level(&self) -> u32 {
         match self.release {
             Release::Current => MAX_SUPPORTED_VERSION,
-            Release::Previous | Release::Upgraded => PROVING_LEVEL - 1,
+            Release::Upgraded => MAX_SUPPORTED_VERSION - 1,
         }
     }
 }

@@ -26,7 +26,12 @@ impl Process {
         seams: Seams,
     ) -> Result<Self, StartError> {
         let replica = Arc::new(Replica::start(config, seams).await?);
-        let mut loops = maintenance::spawn(&replica, false, scrub::DEFAULT_RATE);
+        let settings = maintenance::Settings {
+            manual_upgrade: false,
+            scrub_rate: scrub::DEFAULT_RATE,
+            packs_history: true,
+        };
+        let mut loops = maintenance::spawn(&replica, settings);
         let majority = majority::run(Replica::clone(&replica));
         loops.push(tasks::spawn("majority", majority));
         peers::listen(&replica);

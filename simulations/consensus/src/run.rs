@@ -148,7 +148,7 @@ async fn bootstrap(world: &mut World) -> Result<(), Violation> {
         };
         let replica = &leader.replica;
         let first_event = async {
-            let draft = log_version::bootstrap(replica).await;
+            let draft = log_version::bootstrap(replica);
             replica
                 .propose(&mut new_request(replica), draft, deadline)
                 .await

@@ -4,7 +4,7 @@ use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::history::{History, Link, Origin, Point};
 use crate::invariants::{answers, committed_kept, keeps_running, real_history};
-use crate::options::{Options, PROVING_LEVEL, Rollbacks};
+use crate::options::{Options, Rollbacks};
 use crate::process::Endpoint;
 use crate::trace::{Term, Trace};
 use crate::witnessed::{ProcessId, Witnessed};
@@ -198,12 +198,8 @@ impl World {
             record.fenced_at = Some(point);
             self.trace.note(format_args!("{name} is fenced at {point}"));
         }
-        let image_level = match self.options.rollbacks {
-            Rollbacks::None => return Ok(()),
-            Rollbacks::Harmless => self.options.first_level(),
-            Rollbacks::Any => PROVING_LEVEL,
-        };
-        if !record.may_be_imaged && replica.view().level >= image_level {
+        let has_rollbacks = self.options.rollbacks != Rollbacks::None;
+        if has_rollbacks && !record.may_be_imaged && replica.has_reached_floor() {
             let flushed = replica.store().flush();
             flushed.map_err(|error| keeps_running::failed_to(name, "flush", &error))?;
             record.may_be_imaged = true;

@@ -72,7 +72,7 @@ impl Faults {
 }
 
 impl Requester {
-    /// Steps the cluster's time to the wall clocks. It is refused with 409 during an upgrade.
+    /// Steps the cluster's time to the wall clocks.
     pub(crate) async fn correct_calendar(self) {
         sleep(NOTICE_DELAY).await;
         let answered = |answer| match answer {

@@ -7,7 +7,6 @@ use crate::invariants::{Violation, converged};
 use crate::objects::{config_map, config_map_path};
 use crate::workload::requester::Requester;
 use crate::workload::{ANSWER_TIMEOUT, Answer, call};
-use eventstore::VERSION_RETENTION;
 use http::{Method, StatusCode};
 use seams::Clock;
 use std::time::Duration;
@@ -59,8 +58,7 @@ impl Simulation {
             };
             let view = parts.replica.view();
             let skew_ms = parts.replica.now().ms() - server.clock.wall_ms() as i64;
-            let follows_clocks = matches!(lasting.fault, LastingFault::AllClocksOff(_))
-                && view.level >= VERSION_RETENTION;
+            let follows_clocks = matches!(lasting.fault, LastingFault::AllClocksOff(_));
             if follows_clocks && skew_ms.unsigned_abs() > MAX_SKEW_MS {
                 return Some(format!(
                     "the time on {} is off by {skew_ms} ms",

@@ -4,7 +4,7 @@
 use super::regressions::invite_and_join;
 use super::{CONFIG_MAPS, Harness, cluster, done, refused, run_scenario};
 use crate::workload::ANSWER_TIMEOUT;
-use eventstore::{Actor, Cause, Command, EventKind, Intent, MAX_SUPPORTED_VERSION};
+use eventstore::{Actor, Cause, Command, Intent, MAX_SUPPORTED_VERSION};
 use http::Method;
 use replica::Draft;
 use serde_json::json;
@@ -12,8 +12,6 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const OLD_VERSION: u32 = MAX_SUPPORTED_VERSION - 1;
-/// The version that every release supports.
-const FIRST_VERSION: u32 = 1;
 /// The leader checks every 5 s whether it can raise the version.
 const SEVERAL_VERSION_CHECKS: Duration = Duration::from_secs(16);
 
@@ -128,120 +126,28 @@ async fn wait_for_version_raise(harness: &Harness) {
         .await;
 }
 
-/// The bootstrap of a cluster whose leader runs the current release: (servers of the previous release, start delay of the last server,
-/// expected initial version, time limit). The other servers start without waiting for the last.
-type BootstrapCase = (&'static [usize], Duration, u32, Duration);
-
-/// The server that may start late.
-const LAST: usize = 2;
-const AT_ONCE: Duration = Duration::ZERO;
-/// While the bootstrapping leader is still querying the members' versions.
-const A_LITTLE_LATE: Duration = Duration::from_secs(3);
-/// After the leader has stopped querying.
-const LATE: Duration = Duration::from_secs(15);
-/// Time for an election, without any wait for members.
-const SOON: Duration = Duration::from_secs(1);
-/// The bootstrapping leader queries the members for 5 s.
-const AFTER_QUERY_TIMEOUT: Duration = Duration::from_secs(6);
-
-const BOOTSTRAP_CASES: &[BootstrapCase] = &[
-    (&[], AT_ONCE, MAX_SUPPORTED_VERSION, SOON),
-    (&[LAST], AT_ONCE, OLD_VERSION, SOON),
-    (&[1, LAST], AT_ONCE, OLD_VERSION, SOON),
-    (
-        &[],
-        A_LITTLE_LATE,
-        MAX_SUPPORTED_VERSION,
-        A_LITTLE_LATE.saturating_add(SOON),
-    ),
-    (
-        &[LAST],
-        A_LITTLE_LATE,
-        OLD_VERSION,
-        A_LITTLE_LATE.saturating_add(SOON),
-    ),
-    // The last server's version is unknown at bootstrap.
-    (&[], LATE, FIRST_VERSION, AFTER_QUERY_TIMEOUT),
-    (&[LAST], LATE, FIRST_VERSION, AFTER_QUERY_TIMEOUT),
-];
-
 #[test]
-fn new_cluster_starts_at_a_version_that_all_members_support() {
-    for case in BOOTSTRAP_CASES {
-        run_scenario(check_bootstrap(case));
-    }
-}
-
-async fn check_bootstrap(case: &BootstrapCase) {
-    let (old, late, version, within) = *case;
-    let mut cluster = cluster(3);
-    cluster.use_previous_release();
-    for index in (0..3).filter(|index| !old.contains(index)) {
-        cluster.upgrade(index);
-    }
-    let started = Instant::now();
-    for index in 0..LAST {
-        cluster.start(index).await.unwrap();
-    }
-    let nodes = Vec::new();
-    let mut harness = Harness { cluster, nodes };
-    let mut bootstrapped = None;
-    while bootstrapped.is_none() || harness.cluster.alive().count() < 3 {
-        let elapsed = started.elapsed();
-        assert!(
-            elapsed < LATE + SEVERAL_VERSION_CHECKS,
-            "{case:?}: the cluster was not bootstrapped"
-        );
-        if elapsed >= late && harness.cluster.alive().count() < 3 {
-            harness.cluster.start(LAST).await.unwrap();
+fn server_of_the_previous_release_joins_a_new_cluster_once_it_is_upgraded() {
+    const LATE: usize = 2;
+    run_scenario(async {
+        let mut cluster = cluster(3);
+        cluster.use_previous_release();
+        for index in 0..LATE {
+            cluster.upgrade(index);
+            cluster.start(index).await.unwrap();
         }
-        if bootstrapped.is_none() {
-            bootstrapped = initial_version(&harness).map(|version| (version, elapsed));
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
-    let (at, after) = bootstrapped.unwrap();
-    assert!(
-        at == version && after <= within,
-        "{case:?}: version {at} after {after:?}"
-    );
-    assert_eq!(
-        harness.leader(),
-        Some(0),
-        "{case:?}: the leader should run the current release"
-    );
+        let nodes = Vec::new();
+        let mut harness = Harness { cluster, nodes };
+        wait_for_version_raise(&harness).await;
 
-    sleep(SEVERAL_VERSION_CHECKS).await;
-    for (_, server, parts) in harness.cluster.alive() {
-        let failed = parts.replica.node().status().failed;
-        assert_eq!(failed, None, "{case:?}: {}", server.name);
-    }
-    let common_version = if old.is_empty() {
-        MAX_SUPPORTED_VERSION
-    } else {
-        OLD_VERSION
-    };
-    check_version(&harness, common_version, "after all servers have started");
-    for index in old {
-        harness.cluster.crash(*index);
-        harness.cluster.upgrade(*index);
-        harness.cluster.start_with_retries(*index).await;
-    }
-    wait_for_version_raise(&harness).await;
-    wait_for_catch_up(&harness, LAST).await;
-}
+        harness.cluster.start(LATE).await.unwrap();
+        check_upgrade_message(&wait_for_failure(&harness, LATE).await);
 
-/// The format level in the leader's bootstrap event.
-fn initial_version(harness: &Harness) -> Option<u32> {
-    let first = harness
-        .replica(harness.leader()?)
-        .store()
-        .event_at(1)
-        .unwrap()?;
-    match first.envelope.happened {
-        EventKind::Bootstrapped { level, .. } => Some(level),
-        ref other => panic!("unexpected first event: {other:?}"),
-    }
+        harness.cluster.crash(LATE);
+        harness.cluster.upgrade(LATE);
+        harness.cluster.start_with_retries(LATE).await;
+        wait_for_catch_up(&harness, LATE).await;
+    });
 }
 
 fn check_upgrade_message(message: &str) {

@@ -77,7 +77,7 @@ impl Policies {
         }
     }
 
-    /// Retries until the policy is accepted, which it is not before an upgrade is complete.
+    /// Retries until the policy is accepted.
     async fn set(&self, policy: &Value) {
         loop {
             match self

@@ -242,7 +242,7 @@ const AFTER: Parameter = optional("after", Number, "The last revision that the c
 const FORMAT: Parameter = optional(
     "format",
     Number,
-    "The newest file format that the caller reads. The default is 1.",
+    "The newest file format that the caller reads: 2 or more. The files have format 2.",
 );
 const LINES: Parameter = optional("lines", Flag, "Streams the progress.");
 

@@ -11,7 +11,7 @@ use agent_protocol::proto::UnassignedPod;
 use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::server_write;
 use async_trait::async_trait;
-use eventstore::{Change, Command, Intent, Key, LEASES, PODS, VERSION_HANDOVER, View};
+use eventstore::{Change, Command, Intent, Key, LEASES, PODS, View};
 use recovery::new_cluster::handover::{ExclusivePod, Handover, NodeHandover};
 use replica::membership::stored;
 use replica::{Draft, Replica};
@@ -38,7 +38,7 @@ pub(super) enum Report {
 /// False if it failed. Nothing is read from the leader unless this server's own view calls for a change.
 async fn write(replica: &Replica, plan: impl Fn(&View) -> Option<Change>) -> bool {
     let draft = |view: &View| {
-        let change = plan(view).filter(|_| view.level >= VERSION_HANDOVER)?;
+        let change = plan(view)?;
         Some(Draft {
             intent: Intent::Reconcile {
                 what: "take over the nodes after a recovery".into(),

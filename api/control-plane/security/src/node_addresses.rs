@@ -1,6 +1,6 @@
 //! The addresses that a node is known to have: hidden objects, named after their nodes. A Node's status is only the node's own claim.
 
-use eventstore::{Change, Key, VERSION_RETENTION, View};
+use eventstore::{Change, Key, View};
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -49,9 +49,7 @@ impl Record {
         self.verified.iter().chain(&self.approved)
     }
 
-    /// None below the format level that has these objects.
-    pub fn put(&self, view: &View, node: &str) -> Option<Change> {
-        (view.level >= VERSION_RETENTION)
-            .then(|| stored::put(Self::key(node), "NodeAddresses", self))
+    pub fn put(&self, node: &str) -> Change {
+        stored::put(Self::key(node), "NodeAddresses", self)
     }
 }

@@ -92,7 +92,7 @@ async fn bootstrap(
 ) -> Result<(), WriteError> {
     let replica = registry.replica();
     if replica.view().level == 0 {
-        let draft = log_version::bootstrap(replica).await;
+        let draft = log_version::bootstrap(replica);
         match replica
             .propose(
                 &mut server_write::request(replica),

@@ -71,6 +71,8 @@ pub struct Config {
     pub max_walk: Option<usize>,
     /// Whether the log's level waits for `reckon upgrade finish`.
     pub manual_upgrade: bool,
+    /// False only in tests, which look for old versions in the files.
+    pub packs_history: bool,
     /// The directory whose manifests are applied at the start and on change.
     pub manifests_dir: Option<PathBuf>,
     /// The highest level of the log that this server reads: this program's own, but in tests of upgrades.
@@ -228,7 +230,7 @@ impl Config {
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
             .chain(tokens.map(|(flag, value)| format!("{flag}={value}")))
-            .chain(self.manual_upgrade.then(|| "--manual-upgrade".to_owned()))
+            .chain((!self.manual_upgrade).then(|| "--manual-upgrade=false".to_owned()))
             .chain((!self.load_balancer).then(|| "--no-load-balancer".to_owned()))
             .chain((!self.default_storage_class).then(|| "--no-default-storage-class".to_owned()))
             .collect()
@@ -339,7 +341,8 @@ mod tests {
             max_outcomes: Config::MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
             max_walk: None,
-            manual_upgrade: false,
+            manual_upgrade: true,
+            packs_history: true,
             manifests_dir: None,
             virtual_ip: None,
             security: SecurityConfig::default(),

@@ -5,9 +5,7 @@
 
 use crate::{Replica, Unavailable};
 use bytes::Bytes;
-use eventstore::{
-    Actor, Cause, Command, Entry, Intent, Proposal, Time, VERSION_RETENTION, View, decode, encode,
-};
+use eventstore::{Actor, Cause, Command, Entry, Intent, Proposal, Time, View, decode, encode};
 use eventstore_disk::{ReadError, TimeBound};
 use raft::{COUNTED_STOP_MS, MajorityOffset};
 use seams::{Refusal, RefusalCode};
@@ -79,23 +77,17 @@ impl Replica {
     /// A warning if this server's wall clock is off the cluster's calendar time. Either may be the correct one.
     pub(crate) fn clock_warning(&self) -> Option<String> {
         let offset_ms = self.node().metrics().clock_offset_ms?;
-        warning(self.name(), offset_ms, self.view().level)
+        warning(self.name(), offset_ms)
     }
 }
 
-fn warning(name: &str, offset_ms: i64, level: u32) -> Option<String> {
+fn warning(name: &str, offset_ms: i64) -> Option<String> {
     let offset = offset_ms.unsigned_abs();
     let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
-    let otherwise = match (level >= VERSION_RETENTION, offset_ms > 0) {
-        (false, _) => {
-            "If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s; once every server is upgraded, 'reckon clock correct' sets it"
-        }
-        (true, true) => {
-            "If a majority of the servers do, the cluster clock steps forward by itself"
-        }
-        (true, false) => {
-            "If all servers do and their clocks are right, set the cluster clock back with 'reckon clock correct'"
-        }
+    let otherwise = if offset_ms > 0 {
+        "If a majority of the servers do, the cluster clock steps forward by itself"
+    } else {
+        "If all servers do and their clocks are right, set the cluster clock back with 'reckon clock correct'"
     };
     (offset > WARNING_MS).then(|| {
         format!(
@@ -115,9 +107,6 @@ pub fn answer(replica: &Replica) -> Result<Bytes, Refusal> {
 
 /// The continuous clock with which a command continues the history of a stopped cluster at calendar time `now`.
 pub fn after_stop(view: &View, now: Time) -> Time {
-    if view.level < VERSION_RETENTION {
-        return now.max(view.clock);
-    }
     let target = now.plus_ms(view.settings.calendar.offset_ms().saturating_neg());
     let [last, target] = [view.clock, target].map(|time| time.ms().max(0) as u64);
     Time::from_ms(raft::resume_ms(last, target) as i64)
@@ -134,7 +123,8 @@ pub async fn run(replica: Replica) {
             sleep(START_INTERVAL).await;
             continue;
         };
-        if replica.view().level >= VERSION_RETENTION && replica.fenced().is_none() {
+        // It does not wait for the floor, because the proposal that raises the level waits for a step that is due.
+        if replica.view().level > 0 && replica.fenced().is_none() {
             maintain(&replica, Time::from_ms(clock_ms as i64)).await;
         }
         replica.tick(CHECK_INTERVAL).await;
@@ -183,18 +173,16 @@ mod tests {
 
     #[test]
     fn warning_names_both_possible_causes() {
-        for (offset_ms, level, expected) in [
-            (5_000, 7, None),
-            (-5_000, 7, None),
-            (5_001, 7, Some(("5 s ahead of", "steps forward by itself"))),
+        for (offset_ms, expected) in [
+            (5_000, None),
+            (-5_000, None),
+            (5_001, Some(("5 s ahead of", "steps forward by itself"))),
             (
                 -3_600_000,
-                7,
                 Some(("3600 s behind", "back with 'reckon clock correct'")),
             ),
-            (-3_600_000, 6, Some(("3600 s behind", "by 1 s every 100 s"))),
         ] {
-            let warning = warning("server-1", offset_ms, level);
+            let warning = warning("server-1", offset_ms);
             assert_eq!(warning.is_some(), expected.is_some(), "{offset_ms}");
             if let Some((warning, (distance, advice))) = warning.zip(expected) {
                 let begins = format!(

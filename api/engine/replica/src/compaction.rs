@@ -8,9 +8,7 @@ use crate::retention::rules::Rules;
 use crate::retention::{meter, peers};
 use crate::{Draft, Replica, pins, store_worker};
 use backon::{BackoffBuilder, ExponentialBuilder};
-use eventstore::{
-    Actor, Cause, Command, Expectation, Expected, Horizons, Intent, Key, VERSION_OWNERSHIP, View,
-};
+use eventstore::{Actor, Cause, Command, Expectation, Expected, Horizons, Intent, Key, View};
 use eventstore_disk::ReadError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -57,9 +55,7 @@ pub async fn run(replica: Replica) {
                 Err(error) => tracing::warn!(%error, "failed to measure history; retrying"),
             }
         }
-        if replica.view().level < Command::Prune(Horizons::default()).level()
-            || !replica.node().status().leads()
-        {
+        if !replica.has_reached_floor() || !replica.node().status().leads() {
             state.set_blocker(None);
         } else if is_pass || meter::exceeds(&replica, max_bytes).await {
             advance_horizons(&replica, &state.flags()).await;
@@ -156,7 +152,7 @@ fn policy_unchanged(view: &View) -> Vec<Expectation> {
         key: Key::new(eventstore::Hidden::Retention.name(), "", "policy"),
         is: Expected::Policy(view.settings.policy.clone().map(Box::new)),
     };
-    Vec::from_iter((view.level >= VERSION_OWNERSHIP).then_some(expectation))
+    vec![expectation]
 }
 
 async fn propose_command(replica: &Replica, command: Command, expectations: Vec<Expectation>) {

@@ -21,6 +21,7 @@ mod health;
 mod id_generator;
 pub mod keys;
 mod leadership;
+pub mod level_floor;
 pub mod log_version;
 mod machine;
 pub mod maintenance;

@@ -1,32 +1,27 @@
-//! The format level (`level` in the log): the leader raises it to the highest version that every member supports.
+//! The format level (`level` in the log): which levels the members support, and how it rises above the [floor](crate::level_floor).
 //!
-//! Learners count too. While a member does not answer, the version stays, because that member may run an older release. A new cluster with
-//! such a member starts at version 1. While any member has `--manual-upgrade`, only an administrator's request raises the version.
+//! By default only an administrator's request raises it. If every member has `--manual-upgrade=false`, the leader raises it to the highest
+//! level that all support. Learners count too, and while a member does not answer the level stays, because it may run an older release.
 
-use crate::{Draft, Replica};
+use crate::{Draft, Replica, level_floor};
 use bytes::Bytes;
 use eventstore::{Actor, Cause, Command, Intent};
-use eventstore::{Operation, sentences};
 use futures::future::join_all;
-use seams::{NetworkError, Peer, RefusalCode};
+use raft::Member;
+use seams::{NetworkError, Peer};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// The peer RPC that returns the highest level that a server supports: four bytes, little endian.
 pub const METHOD_LOG_VERSION: &str = "level";
-/// With this request body, the reply has a fifth byte, which is 1 for `--manual-upgrade`. Releases before 0.3 send no body, ignore it, and
-/// accept only four bytes. One call returns both facts, so that they cannot come from two runs of a server that is being replaced.
+/// With this request body, the reply has a fifth byte, which is 1 for `--manual-upgrade`. One call returns both facts, so that they cannot
+/// come from two runs of a server that is being replaced.
 const WITH_MODE: &[u8] = &[1];
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a new cluster waits for all members to answer. Servers that are started together are up by then.
-const BOOTSTRAP_WAIT: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Every release supports this level, including those without the RPC.
-const FIRST_LEVEL: u32 = 1;
 
 /// What a member reports of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,71 +32,43 @@ pub struct Support {
     pub is_manual: bool,
 }
 
-/// Raises the level when possible, while this server leads. The future never ends. `manual_upgrade` takes effect with the call, which must
-/// therefore precede the first peer RPC that this server answers.
-pub fn run(replica: Replica, manual_upgrade: bool) -> impl Future<Output = ()> {
+/// Raises older data to the floor, and then, unless `manual_upgrade` is set, the level whenever possible. Never returns.
+pub async fn run(replica: Replica, manual_upgrade: bool) {
     let flag = &replica.0.manual_upgrade;
     flag.store(manual_upgrade, Ordering::SeqCst);
-    raise_when_possible(replica)
+
+    match level_floor::reach(&replica).await {
+        Ok(()) if manual_upgrade => {}
+        Ok(()) => raise_when_possible(&replica).await,
+        Err(older) => drop(replica.0.older_member.send_replace(Some(older))),
+    }
+    std::future::pending().await
 }
 
-async fn raise_when_possible(replica: Replica) {
-    loop {
+async fn raise_when_possible(replica: &Replica) {
+    while replica.view().level < replica.max_supported_version() {
         sleep(CHECK_INTERVAL).await;
-        let level = replica.view().level;
-        if level == 0
-            || level >= replica.max_supported_version()
-            || !replica.node().status().leads()
-        {
+        if !replica.node().status().leads() {
             continue;
         }
-        let members = supported_levels(&replica).await;
-        if let Some(level) = next_level(level, &members, may_be_held(&replica)) {
-            raise(&replica, level).await;
+
+        let members = survey(replica).await.into_iter();
+        let members = Vec::from_iter(members.map(|(_, support)| support));
+        if let Some(level) = next_level(replica.view().level, &members) {
+            raise(replica, level).await;
         }
     }
 }
 
-/// False for a new cluster that began at the first level because a member was late: it has no previous release to return to.
-pub fn may_be_held(replica: &Replica) -> bool {
-    if replica.view().level > FIRST_LEVEL {
-        return true;
-    }
-    let Ok(Some(first)) = replica.store().recorded_at(1) else {
-        return true;
-    };
-    !is_partial_bootstrap(&first.envelope.intent)
-}
-
-pub(crate) fn is_partial_bootstrap(intent: &Intent) -> bool {
-    sentences::decode(intent) == Some(Operation::PartialBootstrap)
-}
-
-/// The first event of a cluster that this server, as the leader, creates.
-pub async fn bootstrap(replica: &Replica) -> Draft {
-    let cluster = replica.ids().uuid();
-    let all_reported = async {
-        loop {
-            if let Some(level) = common(&supported_levels(replica).await) {
-                return level;
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
-    };
-    let (intent, level) = match timeout(BOOTSTRAP_WAIT, all_reported).await {
-        Ok(level) => (Intent::Bootstrap, level),
-        Err(_) => {
-            tracing::info!(
-                level = FIRST_LEVEL,
-                "a member is unreachable; bootstrapping at the first format level, which is raised once it responds"
-            );
-            (sentences::partial_bootstrap(), FIRST_LEVEL)
-        }
-    };
+/// The first event of a cluster that this server, as the leader, creates. A new cluster has no earlier release to return to.
+pub fn bootstrap(replica: &Replica) -> Draft {
     Draft {
-        intent,
+        intent: Intent::Bootstrap,
         expectations: Vec::new(),
-        command: Command::Bootstrap { cluster, level },
+        command: Command::Bootstrap {
+            cluster: replica.ids().uuid(),
+            level: replica.max_supported_version(),
+        },
     }
 }
 
@@ -129,22 +96,22 @@ fn common(members: &[Option<Support>]) -> Option<u32> {
 }
 
 /// The level to raise the log to, if all members support a higher one and none holds it.
-fn next_level(level: u32, members: &[Option<Support>], may_be_held: bool) -> Option<u32> {
-    let is_held = may_be_held && members.iter().flatten().any(|it| it.is_manual);
+fn next_level(level: u32, members: &[Option<Support>]) -> Option<u32> {
+    let is_held = members.iter().flatten().any(|it| it.is_manual);
     common(members).filter(|common| *common > level && !is_held)
 }
 
 /// Asks all members at once, this server included. `None` for a member without a valid answer.
-pub async fn survey(replica: &Replica) -> Vec<(Peer, Option<Support>)> {
+pub async fn survey(replica: &Replica) -> Vec<(Member, Option<Support>)> {
     let mut calls = Vec::new();
-    for member in &replica.node().status().members {
-        let peer = member.peer.clone();
+    for member in replica.node().status().members {
         calls.push(async move {
-            let support = match peer.id == replica.node().id() {
-                true => Some(own_support(replica)),
-                false => ask(replica, &peer).await,
+            let support = if member.peer.id == replica.node().id() {
+                Some(own_support(replica))
+            } else {
+                ask(replica, &member.peer).await
             };
-            (peer, support)
+            (member, support)
         });
     }
     join_all(calls).await
@@ -197,36 +164,12 @@ async fn ask(replica: &Replica, member: &Peer) -> Option<Support> {
     reported
 }
 
-/// The supported level of each member, this server first. Stops at the first unknown one, which already decides the result.
-async fn supported_levels(replica: &Replica) -> Vec<Option<Support>> {
-    let status = replica.node().status();
-    let mut levels = vec![Some(own_support(replica))];
-    for member in &status.members {
-        if member.peer.id == status.id {
-            continue;
-        }
-        let reported = ask(replica, &member.peer).await;
-        levels.push(reported);
-        if reported.is_none() {
-            break;
-        }
-    }
-    levels
-}
-
 /// What a reply implies, if anything.
 fn support_from_reply(reply: &Result<Bytes, NetworkError>) -> Option<Support> {
-    let (level, is_manual) = match reply {
-        Ok(bytes) => match bytes.split_first_chunk::<4>()? {
-            (level, [] | [0]) => (u32::from_le_bytes(*level), false),
-            (level, [1]) => (u32::from_le_bytes(*level), true),
-            _ => return None,
-        },
-        Err(NetworkError::Refused {
-            code: RefusalCode::UnknownMethod,
-            ..
-        }) => (FIRST_LEVEL, false),
-        Err(_) => return None,
+    let (level, is_manual) = match reply.as_ref().ok()?.split_first_chunk::<4>()? {
+        (level, [] | [0]) => (u32::from_le_bytes(*level), false),
+        (level, [1]) => (u32::from_le_bytes(*level), true),
+        _ => return None,
     };
     Some(Support { level, is_manual })
 }
@@ -243,7 +186,7 @@ pub fn draft(level: u32) -> Draft {
     }
 }
 
-async fn raise(replica: &Replica, level: u32) {
+pub(crate) async fn raise(replica: &Replica, level: u32) {
     let actor = Actor::Server {
         name: replica.name().into(),
     };
@@ -260,6 +203,7 @@ async fn raise(replica: &Replica, level: u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use seams::RefusalCode;
 
     type Row = (u32, &'static [Option<u32>], Option<u32>);
 
@@ -268,21 +212,21 @@ mod tests {
         const SILENT: Option<u32> = None;
         // (current level, each member's supported level, new level)
         let rows: &[Row] = &[
-            (1, &[Some(2)], Some(2)),
-            (1, &[Some(2), Some(2), Some(2)], Some(2)),
-            (1, &[Some(2), Some(1), Some(2)], None),
-            (1, &[Some(2), Some(2), Some(1)], None),
-            (1, &[Some(2), SILENT, Some(2)], None),
-            (1, &[Some(2), Some(2), SILENT], None),
-            (1, &[Some(4), Some(3), Some(5)], Some(3)),
-            (2, &[Some(2), Some(2)], None),
+            (10, &[Some(11)], Some(11)),
+            (10, &[Some(11), Some(11), Some(11)], Some(11)),
+            (10, &[Some(11), Some(10), Some(11)], None),
+            (10, &[Some(11), Some(11), Some(10)], None),
+            (10, &[Some(11), SILENT, Some(11)], None),
+            (10, &[Some(11), Some(11), SILENT], None),
+            (10, &[Some(13), Some(12), Some(14)], Some(12)),
+            (11, &[Some(11), Some(11)], None),
             // The level is never lowered.
-            (2, &[Some(3), Some(1)], None),
-            (1, &[], None),
+            (11, &[Some(12), Some(10)], None),
+            (10, &[], None),
         ];
         for (level, levels, next) in rows {
             let members = Vec::from_iter(levels.iter().map(|it| support((*it)?, false)));
-            let got = next_level(*level, &members, true);
+            let got = next_level(*level, &members);
             assert_eq!(got, *next, "{level}, {levels:?}");
         }
     }
@@ -292,11 +236,10 @@ mod tests {
     }
 
     #[test]
-    fn any_manual_member_holds_the_level_except_in_a_new_cluster() {
+    fn any_manual_member_holds_the_level() {
         for manual in 0..3 {
-            let members = [0, 1, 2].map(|member| support(7, member == manual));
-            assert_eq!(next_level(5, &members, true), None);
-            assert_eq!(next_level(1, &members, false), Some(7));
+            let members = [0, 1, 2].map(|member| support(11, member == manual));
+            assert_eq!(next_level(10, &members), None);
         }
     }
 
@@ -325,8 +268,8 @@ mod tests {
             (bytes(&[7, 0, 0, 0, 1]), support(7, true)),
             (bytes(&[7, 0, 0, 0, 2]), None),
             (bytes(&[7, 0, 0, 0, 0, 0]), None),
-            // A release that supports only level 1 does not have this RPC.
-            (refused(RefusalCode::UnknownMethod), support(1, false)),
+            // A server that is starting has not registered the RPC yet.
+            (refused(RefusalCode::UnknownMethod), None),
             (refused(RefusalCode::Unavailable), None),
             (
                 Err(NetworkError::TimedOut {

@@ -8,24 +8,36 @@ use crate::{
 };
 use tokio::task::AbortHandle;
 
-/// `scrub_rate` is in bytes a second.
-pub fn spawn(replica: &Replica, manual_upgrade: bool, scrub_rate: u64) -> Vec<AbortHandle> {
+#[derive(Clone, Copy)]
+pub struct Settings {
+    /// Whether the format level waits for `reckon upgrade finish`.
+    pub manual_upgrade: bool,
+    /// In bytes a second.
+    pub scrub_rate: u64,
+    /// False only in tests.
+    pub packs_history: bool,
+}
+
+pub fn spawn(replica: &Replica, settings: Settings) -> Vec<AbortHandle> {
     controllers::serve(replica);
-    vec![
+    let mut loops = vec![
         tasks::spawn("membership", reconcile::run(replica.clone())),
         tasks::spawn("clock", clock::run(replica.clone())),
         tasks::spawn(
             "log-level",
-            log_version::run(replica.clone(), manual_upgrade),
+            log_version::run(replica.clone(), settings.manual_upgrade),
         ),
         tasks::spawn("retention", compaction::run(replica.clone())),
         tasks::spawn("namespace-budgets", budget::run(replica.clone())),
         tasks::spawn("pruning", compaction::prune(replica.clone())),
-        tasks::spawn("packing", packing::run(replica.clone())),
         tasks::spawn("peers", peers::run(replica.clone())),
-        tasks::spawn("scrub", scrub::run(replica.clone(), scrub_rate)),
+        tasks::spawn("scrub", scrub::run(replica.clone(), settings.scrub_rate)),
         tasks::spawn("damage-handover", handover::run(replica.clone())),
         tasks::spawn("rebuild", rebuild::run(replica.clone())),
         tasks::spawn("disk-check", disk_check::run(replica.clone())),
-    ]
+    ];
+    if settings.packs_history {
+        loops.push(tasks::spawn("packing", packing::run(replica.clone())));
+    }
+    loops
 }

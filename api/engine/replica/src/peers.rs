@@ -69,7 +69,7 @@ pub(crate) async fn run(replica: Replica) {
     let mut handover = handover::Watch::default();
     // The node holds the sender.
     while rounds.changed().await.is_ok() {
-        if replica.view().level >= eventstore::VERSION_OWNERSHIP {
+        if replica.has_reached_floor() {
             replica.node().store_acknowledgements();
         }
         let peers = replica.node().peers();

@@ -6,7 +6,7 @@
 use crate::Replica;
 use bytes::Bytes;
 use eventstore_disk::ReadError;
-use eventstore_disk::backup::{BaseHead, Continue, Format, SegmentHead};
+use eventstore_disk::backup::{BaseHead, Continue, SegmentHead};
 use seams::{Refusal, RefusalCode};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -86,11 +86,10 @@ fn oldest(pins: &Expiries, counts: impl Fn(Reads) -> bool) -> Option<u64> {
 /// Pins and reads a page of a base from this server's store; the first page if `from` is `None`.
 pub async fn base_page(
     replica: &Replica,
-    format: Format,
     from: Option<Continue>,
 ) -> Result<Option<(BaseHead, Vec<u8>)>, ReadError> {
     pin_base(replica, from.as_ref()).await;
-    seams::blocking(|| replica.store().base_page_for(format, from))
+    seams::blocking(|| replica.store().base_page(from))
 }
 
 /// Pins a base's revision. Call it before reading each page.
@@ -106,12 +105,11 @@ pub fn base_revision(replica: &Replica, from: Option<&Continue>) -> u64 {
 /// Pins a revision and reads the segment after it from this server's store.
 pub async fn segment_after(
     replica: &Replica,
-    format: Format,
     after: u64,
     max_bytes: usize,
 ) -> Result<Option<(SegmentHead, Vec<u8>)>, ReadError> {
     pin(replica, after).await;
-    replica.store().segment_for(format, after, max_bytes)
+    replica.store().segment_after(after, max_bytes)
 }
 
 /// Pins a revision on the leader, as a best effort. Without a leader no horizon moves anyway. If the call fails, the

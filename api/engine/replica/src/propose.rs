@@ -67,9 +67,6 @@ impl Replica {
             command: draft.command,
         };
 
-        if !proposal.cause.facts.is_empty() {
-            proposal.cause.facts = proposal.cause.facts.for_level(self.view().level);
-        }
         let mut changes = proposal.command.changes().iter();
         if changes.any(|change| change.key.resource == LEASES) {
             proposal.mark_if_renewal(&self.view());
@@ -156,6 +153,7 @@ impl Replica {
         // An attempt that was sent before may still be applied, so only a new one can be refused.
         self.check_available(is_from_client && is_new, deadline)
             .await?;
+        self.hold_below_floor(&proposal.command, deadline).await?;
 
         let mut timed_out = pin!(async {
             tokio::select! {

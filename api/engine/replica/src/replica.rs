@@ -5,6 +5,7 @@ use crate::controllers::Health;
 use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
 use crate::forward::Forward;
+use crate::level_floor::OlderMember;
 use crate::majority::{MajorityLost, NEXT_STEP, NO_MAJORITY};
 use crate::notices::Notices;
 use crate::pins::Pins;
@@ -26,6 +27,7 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
@@ -56,8 +58,10 @@ pub(crate) struct Inner {
     forward: Forward,
     ids: IdGenerator,
     max_supported_version: u32,
-    /// Whether this server has `--manual-upgrade`.
+    /// Whether this server has `--manual-upgrade`. True until its maintenance starts, so that it never allows a raise by mistake.
     pub(crate) manual_upgrade: AtomicBool,
+    /// Set if this server must exit, because it cannot raise the level to the floor.
+    pub(crate) older_member: watch::Sender<Option<OlderMember>>,
     snapshots_installed: Arc<AtomicU64>,
     outcomes: ProposalStats,
     pub fence: Fence,
@@ -142,7 +146,8 @@ impl Replica {
             forward,
             ids,
             max_supported_version,
-            manual_upgrade: AtomicBool::new(false),
+            manual_upgrade: AtomicBool::new(true),
+            older_member: watch::Sender::new(None),
             snapshots_installed,
             outcomes: ProposalStats::default(),
             fence,
@@ -347,12 +352,19 @@ impl Replica {
         Ok(())
     }
 
-    /// Resolves when this server can't go on, with the reason: its disk failed, or it could not apply an entry.
+    /// Resolves when this server can't go on, with the reason: its disk failed, it could not apply an entry, or a member is too old.
     pub async fn failed(&self) -> String {
         let mut status = self.0.node.watch();
-        match status.wait_for(|status| status.failed.is_some()).await {
-            Ok(status) => status.failed.clone().unwrap_or_default(),
-            Err(_) => "Raft has stopped".to_owned(),
+        let mut older_member = self.0.older_member.subscribe();
+        tokio::select! {
+            biased;
+            Ok(older) = older_member.wait_for(Option::is_some) => {
+                older.as_ref().map(ToString::to_string).unwrap_or_default()
+            }
+            status = status.wait_for(|status| status.failed.is_some()) => match status {
+                Ok(status) => status.failed.clone().unwrap_or_default(),
+                Err(_) => "Raft has stopped".to_owned(),
+            },
         }
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! A branch is a whole archive that shares no file with the others. A URL names one with `#branch=NUMBER`, and the first with `#branch=main`.
 
-use eventstore::VERSION_OWNERSHIP;
 use eventstore_disk::backup::Segment;
 use uuid::Uuid;
 
@@ -89,7 +88,7 @@ pub async fn continues(
 
 /// The newest branch that the source may continue, or else a new one.
 pub async fn for_writing(archive: &Archive, source: &dyn Source) -> Result<Archive, ArchiveError> {
-    if source.end().await?.level < VERSION_OWNERSHIP || archive.branch().is_some() {
+    if archive.branch().is_some() {
         return Ok(archive.clone());
     }
     let (cluster, mut possible) = (source.cluster().await?, None);

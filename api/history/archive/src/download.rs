@@ -6,7 +6,7 @@ use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
-use eventstore_disk::backup::{Continue, Format};
+use eventstore_disk::backup::Continue;
 use protocol::{NoEvents, NoFile};
 use replica::pins;
 use std::time::Duration;
@@ -39,11 +39,11 @@ pub async fn serve(
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
-    // A client of an earlier release names no format.
-    let format = match call.query.integer("format")? {
-        Some(2..) => Format::Two,
-        Some(_) | None => Format::One,
-    };
+    if let Some(format @ ..2) = call.query.integer("format")? {
+        return Err(StatusError::bad_request(format!(
+            "backup format {format} is no longer written; ask for format 2"
+        )));
+    }
     match what {
         "base" => {
             let from: Option<Continue> = match call.query.text("continue") {
@@ -53,7 +53,7 @@ pub async fn serve(
                 })?),
             };
             Ok(
-                match pins::base_page(call.replica(), format, from)
+                match pins::base_page(call.replica(), from)
                     .await
                     .map_err(past_error)?
                 {
@@ -64,7 +64,7 @@ pub async fn serve(
         }
         "events" => {
             let after = after(call)?;
-            let segment = pins::segment_after(call.replica(), format, after, SEGMENT_BYTES).await;
+            let segment = pins::segment_after(call.replica(), after, SEGMENT_BYTES).await;
             Ok(match segment.map_err(past_error)? {
                 None => Reply::json(200, &NoEvents { after, events: 0 }),
                 Some((_, file)) => Reply::new(200, FILE, file),

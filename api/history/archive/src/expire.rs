@@ -10,7 +10,7 @@ use super::chains::{Heads, MAX_SCANS};
 use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, StoredFile, expired};
 use archive_planner::expiry::{self, Limits};
 use archive_planner::{Base, BaseState, Inventory, Point};
-use eventstore::{Text, Time, VERSION_RECOVERY};
+use eventstore::{Text, Time};
 use uuid::Uuid;
 
 /// What an expiry deletes. Its base has been verified.
@@ -112,7 +112,6 @@ impl Plan {
             ..Self::default()
         };
         if !plan.files.is_empty() {
-            check_level(chains)?;
             check::base(archive, chains, base).await?;
             plan.base = Some((revision, base.head.beginning.clock));
         }
@@ -129,21 +128,6 @@ impl Plan {
             archive.remove(self.files.clone()).await?;
         }
         Ok(())
-    }
-}
-
-/// Earlier releases do not know the mark, and the cluster can go back to one until its level has risen.
-fn check_level(chains: &Chains) -> Result<(), ArchiveError> {
-    match chains
-        .whole_bases()
-        .pop()
-        .map_or(0, |base| base.head.beginning.level)
-    {
-        VERSION_RECOVERY.. => Ok(()),
-        level => Err(ArchiveError::Refused(format!(
-            "expiry needs format level {VERSION_RECOVERY}, and the newest base has level {level}; upgrade every server, then run \
-             'reckon upgrade finish' and 'reckon backup create --new-base'"
-        ))),
     }
 }
 

@@ -6,7 +6,7 @@ use crate::SharedStatus;
 use crate::recovery_key::{Keeper, NeededKey, Record, RecoveryKey, Sources};
 use crate::reports::Proof;
 use crate::uncollected::Uncollected;
-use eventstore::{Time, VERSION_RECOVERY, View};
+use eventstore::{Time, View};
 use protocol::{RecoveryProof, RecoveryStatus, RecoveryWarning};
 use replica::Replica;
 use std::collections::BTreeMap;
@@ -149,10 +149,8 @@ impl Recoverability {
         let archive = crate::status(&self.replica, &self.archiving).ok_or(
             "there is no continuous archive; start every server with --archive URL, or check your own backups with 'reckon backup verify'",
         )?;
-        let record = record.ok_or(match view.level < VERSION_RECOVERY {
-            true => "the cluster has no recovery key; upgrade every server, run 'reckon upgrade finish', and then 'reckon recovery-key create FILE'",
-            false => "the cluster has no recovery key; run 'reckon recovery-key create FILE'",
-        })?;
+        let record = record
+            .ok_or("the cluster has no recovery key; run 'reckon recovery-key create FILE'")?;
         archive.check_writable()?;
         let point = archive.archived_keys.clone();
         let point = point.ok_or("no leader has checked the archive yet")??;

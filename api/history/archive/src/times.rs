@@ -111,7 +111,8 @@ impl Chain {
                 (last, previous) = (Some(head.last), Some(head.time));
                 continue;
             }
-            for (event, _) in envelopes(archive, file).await? {
+            let mut events = envelopes(archive, file).await?.into_iter();
+            while let Some((event, _)) = events.next() {
                 if event.last < first {
                     continue;
                 }
@@ -119,10 +120,15 @@ impl Chain {
                     (last, previous) = (Some(event.last), Some(event.time));
                     continue;
                 }
-                // A recovery's step precedes its `restored` event.
+                // A recovery's raise of the level and its step precede its `restored` event. All three have one id.
                 let is_step = matches!(event.happened, EventKind::ClockStepped { .. });
-                let is_recovery =
-                    is_restore(&event) || is_step && matches!(event.intent, Intent::Restore { .. });
+                let is_raise = matches!(event.happened, EventKind::VersionRaised { .. });
+                let is_recovery = is_restore(&event)
+                    || is_step && matches!(event.intent, Intent::Restore { .. })
+                    || is_raise
+                        && events
+                            .next()
+                            .is_some_and(|(next, _)| next.id.uuid == event.id.uuid);
                 if is_recovery && previous.is_some_and(|at| at < time) {
                     return Err(lost(&time.milli(), &event));
                 }

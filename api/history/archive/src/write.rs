@@ -54,7 +54,6 @@ pub struct End {
     pub revision: u64,
     /// In hexadecimal.
     pub digest: String,
-    pub level: u32,
 }
 
 impl From<View> for End {
@@ -62,7 +61,6 @@ impl From<View> for End {
         Self {
             revision: view.revision,
             digest: view.digest.to_string(),
-            level: view.level,
         }
     }
 }

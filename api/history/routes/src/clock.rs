@@ -2,7 +2,7 @@
 
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
-use eventstore::{Calendar, Command, Intent, Rejection, VERSION_RETENTION};
+use eventstore::{Calendar, Command, Intent, Rejection};
 use protocol::{ClockCorrection, ClockRequest};
 use replica::{Draft, ProposeError};
 use serde_json::Value;
@@ -20,12 +20,6 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let view = replica.linearizable(call.deadline).await;
     let view = view.map_err(|error| unavailable(&error))?;
-    if view.level < VERSION_RETENTION {
-        return Err(conflict(format!(
-            "correcting the clock needs format level {VERSION_RETENTION}, and the cluster is at {}; upgrade every server first, and run 'reckon upgrade finish'",
-            view.level
-        )));
-    }
     let walls = replica.majority_offset(call.deadline).await;
     let walls = walls.map_err(|error| unavailable(&error))?;
     let before_ms = view.settings.calendar.offset_ms();

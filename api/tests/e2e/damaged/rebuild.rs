@@ -20,7 +20,7 @@ use crate::members::wait_for;
 /// State reaches its files soon, and a pass begins every 10 s.
 const CHECKED: [&str; 2] = ["--snapshot-log-bytes=65536", "--scrub-rate=1Gi"];
 /// Packing would read old versions, and move them to other files.
-const UNPACKED: &str = "--max-level=6";
+const UNPACKED: &str = "--no-packing";
 const REBUILT: &str = "reckon_rebuilds_total{result=\"succeeded\"}";
 
 fn prepare(flags: &[&str]) -> Cluster {

@@ -1,7 +1,6 @@
 //! Runs the shell blocks of docs/operate/upgrade.md on the hosts. Directories are substituted, `apt-get` links the package's program
 //! into the host's `bin`, and `systemctl` restarts a script that does what the packaged units do.
 
-use std::cell::Cell;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
@@ -22,7 +21,6 @@ exec "$here/bin/reckon" "$@" --config "$here/etc/$1.toml"
 pub struct Page<'a> {
     cluster: &'a Networked,
     released: &'a str,
-    uses_key: Cell<Option<&'a str>>,
 }
 
 impl<'a> Page<'a> {
@@ -39,21 +37,12 @@ impl<'a> Page<'a> {
             fs::create_dir(host.path("bin")).unwrap();
             symlink(released, host.path("bin/reckon")).unwrap();
         }
-        Self {
-            cluster,
-            released,
-            uses_key: Cell::new(None),
-        }
+        Self { cluster, released }
     }
 
     /// The program that starts a host's service.
     pub fn unit(&self, host: &str) -> String {
         self.cluster.hosts.host(host).path("unit")
-    }
-
-    /// On this server, the key in `server.toml` takes the place of the environment variable.
-    pub fn use_configuration_key(&self, server: &'a str) {
-        self.uses_key.set(Some(server));
     }
 
     /// Runs a section on every host that it names, and returns the output.
@@ -100,11 +89,7 @@ impl<'a> Page<'a> {
                 self.restart(host, service);
                 String::new()
             }
-            ["echo", ..] if self.uses_key.get() == Some(host.name.as_str()) => self.shell(
-                host,
-                "echo 'manual-upgrade = true' >> /etc/reckon/server.toml",
-            ),
-            ["echo" | "sed" | "reckon", ..] => self.shell(host, line),
+            ["reckon", ..] => self.shell(host, line),
             _ => panic!("unknown command {line:?}"),
         }
     }
@@ -124,9 +109,7 @@ impl<'a> Page<'a> {
     }
 
     fn shell(&self, host: &Host, line: &str) -> String {
-        let line = line
-            .replace("/etc/reckon", &host.path("etc"))
-            .replace("/var/backups", &host.path("backups"));
+        let line = line.replace("/var/backups", &host.path("backups"));
         let path = format!("{}:{}", host.path("bin"), std::env::var("PATH").unwrap());
         let mut bash = host.command("bash");
         bash.env("PATH", path)

@@ -52,8 +52,6 @@ fn upgrade_and_roll_back(release: Release) {
 
     status_becomes("OLD OLD OLD OLD OLD OLD", "upgradeServers");
     page.follow("1. Back up");
-    // The page's other way to set the flag.
-    page.use_configuration_key("server-3");
     page.follow_on("2. Upgrade the servers", &SERVERS[..1]);
     status_becomes("NEW OLD OLD OLD OLD OLD", "upgradeServers");
     if raises_level {

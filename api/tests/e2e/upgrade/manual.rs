@@ -5,13 +5,11 @@ use std::{fs, thread};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{
-    LEVEL, LOOK, Server, levels, rises, stop, two_of_three_on_empty_disks, without_max_level,
-};
+use super::{FLOOR, LEVEL, LOOK, Server, levels, rises, says, stop, without_max_level};
 use crate::harness::cluster::{Cluster, Options, said_by};
 use crate::harness::wait;
 
-const FLAG: &str = "--manual-upgrade";
+const AUTOMATIC: &str = "--manual-upgrade=false";
 
 #[test]
 #[ignore = "system"]
@@ -19,30 +17,33 @@ fn one_server_holds_the_level_until_an_administrator_finishes() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 1,
-        flags: &["--no-restart", "--max-level", "5"],
+        flags: &["--no-restart", "--max-level", "10"],
     });
     assert!(!says(&cluster, "status").contains("unfinished"));
     let upgrade = |number: u16, flag: &[&str]| {
         let mut command = without_max_level(&stop(&cluster, number));
+        command.retain(|it| it != "--manual-upgrade");
         command.extend(flag.iter().map(|it| it.to_string()));
         let server = Server::start(&cluster, &command);
         cluster.wait_until_serving(number);
         server
     };
-    let mut servers = vec![upgrade(1, &[FLAG]), upgrade(2, &[])];
+    let mut servers = vec![upgrade(1, &[]), upgrade(2, &[AUTOMATIC])];
     next_step_becomes(&cluster, "upgradeServers", &["server-3"]);
-    is_refused(&cluster, &[], "server-3 supports format levels up to 5");
-    servers.push(upgrade(3, &[]));
+    is_refused(&cluster, &[], "server-3 supports format levels up to 10");
+    servers.push(upgrade(3, &[AUTOMATIC]));
 
-    // The leader has no flag of its own.
+    // The leader itself would raise the level.
     cluster.lead("server-2");
     thread::sleep(LOOK);
-    assert_eq!(levels(&cluster), [5; 3]);
+    assert_eq!(levels(&cluster), [FLOOR; 3]);
     let status = next_step_becomes(&cluster, "finish", &[]);
     let manual = [0, 1, 2].map(|it| status["servers"][it]["manualUpgrade"] == true);
     assert_eq!(manual, [true, false, false], "{status}");
     assert_eq!(status["agents"][0]["version"], env!("CARGO_PKG_VERSION"));
-    assert!(says(&cluster, "upgrade status").contains("Format level: 5, held by --manual-upgrade"));
+    assert!(
+        says(&cluster, "upgrade status").contains("Format level: 10, held by --manual-upgrade")
+    );
     assert!(says(&cluster, "upgrade status -o yaml").contains("held: true"));
     assert!(says(&cluster, "status").contains("An upgrade is unfinished"));
 
@@ -59,7 +60,7 @@ fn one_server_holds_the_level_until_an_administrator_finishes() {
     servers.push(Server::start(&cluster, &third));
     cluster.wait_until_serving(3);
     next_step_becomes(&cluster, "finish", &[]);
-    assert_eq!(levels(&cluster), [5; 3]);
+    assert_eq!(levels(&cluster), [FLOOR; 3]);
 
     // The Node of an agent that is still old, and gone.
     let status = json!({"nodeInfo": {"kubeletVersion": "v1.36.2-reckon-0.1.0"}});
@@ -85,25 +86,11 @@ fn a_new_cluster_starts_at_the_newest_level() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &[FLAG],
+        flags: &[],
     });
     let status = next_step_becomes(&cluster, "none", &[]);
     assert_eq!(status["level"], LEVEL);
     assert_eq!(status["held"], true);
-    cluster.stop();
-}
-
-#[test]
-fn a_new_cluster_with_a_late_member_is_not_held() {
-    let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
-    cluster.wait_until_serving(1);
-    assert_eq!(levels(&cluster).first(), Some(&1));
-    servers.push(Server::start(
-        &cluster,
-        &[&commands[2][..], &[FLAG.to_owned()]].concat(),
-    ));
-    rises(&cluster);
-    drop(servers);
     cluster.stop();
 }
 
@@ -124,13 +111,6 @@ fn only_an_administrator_finishes(cluster: &Cluster) {
     let status = cluster.reckon_json(&["upgrade", "status", &operator]);
     assert_eq!(status["next"]["action"], "checkAgents", "{status}");
     is_refused(cluster, &[&operator], "Forbidden");
-}
-
-/// The output of a command that must succeed.
-fn says(cluster: &Cluster, line: &str) -> String {
-    let output = cluster.reckon(&Vec::from_iter(line.split(' ')));
-    assert!(output.status.success(), "{line}: {}", said_by(&output));
-    said_by(&output)
 }
 
 fn is_refused(cluster: &Cluster, flags: &[&str], cause: &str) {

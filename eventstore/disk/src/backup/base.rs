@@ -120,15 +120,6 @@ impl Store {
         &self,
         from: Option<Continue>,
     ) -> Result<Option<(BaseHead, Vec<u8>)>, ReadError> {
-        self.base_page_for(Format::NEWEST, from)
-    }
-
-    /// Like [`Self::base_page`], for a reader that knows the formats up to `format`.
-    pub fn base_page_for(
-        &self,
-        format: Format,
-        from: Option<Continue>,
-    ) -> Result<Option<(BaseHead, Vec<u8>)>, ReadError> {
         let horizon = self.horizon();
         let mut at = match from {
             Some(from) if from.revision > 0 => {
@@ -145,7 +136,6 @@ impl Store {
             published.history.corrupt(what, "record is missing")
         };
         let event = self.recorded_at(at.revision)?.ok_or_else(missing)?;
-        let format = format.min(Format::of_level(published.view.level));
         let mut builder = Builder::default();
         let (mut objects, mut bytes) = (0, 0);
         let (mut next, mut without) = (None, Vec::new());
@@ -158,8 +148,7 @@ impl Store {
         'all: for resource in &resources {
             // Of a resource that was pruned past the base, only the versions that lasted until its horizon are left.
             let readable = retention.horizon_of(resource).max(at.revision);
-            let is_omitted = readable > at.revision
-                && (format == Format::One || readable > published.view.revision);
+            let is_omitted = readable > at.revision && readable > published.view.revision;
             if **resource < *at.resource || is_omitted {
                 continue;
             }
@@ -201,7 +190,7 @@ impl Store {
                 }
             }
         }
-        let mut head = BaseHead {
+        let head = BaseHead {
             beginning: Beginning {
                 cluster: published.view.cluster,
                 level: published.view.level,
@@ -214,18 +203,11 @@ impl Store {
             page: at.page,
             next,
             objects: objects as u64,
-            omissions: Omissions::total(without.clone()),
+            omissions: Omissions::up_to(&without, |it| retention.horizon_of(it)),
             without,
-            settings: Settings::default(),
+            settings: published.view.settings.as_of(at.revision),
         };
-        let file = match format {
-            Format::One => builder.finish(KIND, Format::One, &head),
-            Format::Two => {
-                head.omissions = Omissions::up_to(&head.without, |it| retention.horizon_of(it));
-                head.settings = published.view.settings.as_of(at.revision);
-                builder.finish(KIND, Format::Two, &(&head, &head.omissions, &head.settings))
-            }
-        };
+        let file = builder.finish(KIND, &(&head, &head.omissions, &head.settings));
         let file = file.map_err(|error| encoding_failed(&error))?;
         Ok(Some((head, file)))
     }

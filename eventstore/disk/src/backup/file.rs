@@ -2,14 +2,12 @@
 //!
 //! The type is a line such as `reckon events 2`, whose number is the [`Format`].
 
-use eventstore::{CodecError, VERSION_RETENTION, decode, encode};
-use flate2::Compression;
+use eventstore::{CodecError, decode, encode};
 use flate2::read::GzDecoder;
-use flate2::write::GzEncoder;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
-use std::io::{Read, Write};
+use std::io::Read;
 
 const CHECKSUM_BYTES: usize = 32;
 const LEN_BYTES: usize = 4;
@@ -18,25 +16,12 @@ const MAX_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
 
 const ZSTD_LEVEL: i32 = 3;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Format {
-    /// gzip, and whole bodies. Every release reads it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// gzip, and whole bodies. It is only read.
     One,
     /// zstd, bodies as deltas, and the cluster's settings in a base's header.
     Two,
-}
-
-impl Format {
-    pub const NEWEST: Self = Self::Two;
-
-    /// The newest format that a cluster at this level may write.
-    pub(super) fn of_level(level: u32) -> Self {
-        if level >= VERSION_RETENTION {
-            Self::Two
-        } else {
-            Self::One
-        }
-    }
 }
 
 /// A type of file: its first line in each format.
@@ -84,20 +69,10 @@ impl Builder {
         bytes.len()
     }
 
-    pub fn finish<H: Serialize>(
-        self,
-        kind: &Kind,
-        format: Format,
-        head: &H,
-    ) -> Result<Vec<u8>, FileError> {
-        let (kind, items) = match format {
-            Format::One => {
-                let mut items = GzEncoder::new(Vec::new(), Compression::fast());
-                items.write_all(&self.items)?;
-                (kind.0, items.finish()?)
-            }
-            Format::Two => (kind.1, zstd::bulk::compress(&self.items, ZSTD_LEVEL)?),
-        };
+    /// The file, in format 2.
+    pub fn finish<H: Serialize>(self, kind: &Kind, head: &H) -> Result<Vec<u8>, FileError> {
+        let kind = kind.1;
+        let items = zstd::bulk::compress(&self.items, ZSTD_LEVEL)?;
         let head = encode(head);
         let mut file =
             Vec::with_capacity(kind.len() + LEN_BYTES + head.len() + items.len() + CHECKSUM_BYTES);

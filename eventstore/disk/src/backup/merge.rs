@@ -1,6 +1,6 @@
 //! Merges consecutive segments into one, and leaves out the renewals that a later one replaces.
 
-use super::file::{Builder, Format};
+use super::file::Builder;
 use super::{FileError, Segment, SegmentHead};
 use eventstore::{Archived, Envelope, Key, LEASES, Text, decode, encode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,7 +100,7 @@ impl Merge {
         for (event, _) in self.events.into_iter().flatten() {
             builder.add(&event);
         }
-        let file = head.finish(builder, Format::of_level(head.level))?;
+        let file = head.finish(builder)?;
         Ok((head, file))
     }
 }

@@ -15,7 +15,7 @@ mod segment;
 mod write_segment;
 
 pub use base::{Base, BaseHead, Continue};
-pub use file::{FileError, Format};
+pub use file::FileError;
 pub use load::{LoadError, Loader};
 pub use merge::Merge;
 pub use omissions::Omissions;

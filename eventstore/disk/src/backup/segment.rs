@@ -43,11 +43,8 @@ impl SegmentHead {
     }
 
     /// The file with this header and these events.
-    pub(super) fn finish(&self, events: Builder, format: Format) -> Result<Vec<u8>, FileError> {
-        match format {
-            Format::One => events.finish(KIND, format, self),
-            Format::Two => events.finish(KIND, format, &(self, &self.omissions)),
-        }
+    pub(super) fn finish(&self, events: Builder) -> Result<Vec<u8>, FileError> {
+        events.finish(KIND, &(self, &self.omissions))
     }
 }
 

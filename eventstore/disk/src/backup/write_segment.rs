@@ -1,6 +1,6 @@
 //! Writes a segment from the store's history.
 
-use super::file::{Builder, Format};
+use super::file::Builder;
 use super::{FileError, Omissions, SegmentHead, deltas};
 use crate::history::database::{Recorded, VersionLabel};
 use crate::history::pack::unless_corrupt;
@@ -8,7 +8,9 @@ use crate::history::past::object_of;
 use crate::history::published::Published;
 use crate::history::read_batch_size::ReadBatchSize;
 use crate::{ReadError, Store, StoreError};
-use eventstore::{Archived, Bodies, ChangeRecord, Digest, Key, Object, Text, Time};
+use eventstore::{
+    Archived, Bodies, ChangeRecord, Digest, Key, Object, Text, Time, VERSION_RETENTION,
+};
 use seams::blocking;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
@@ -25,31 +27,17 @@ impl Store {
         after: u64,
         max_bytes: usize,
     ) -> Result<Option<(SegmentHead, Vec<u8>)>, ReadError> {
-        self.segment_for(Format::NEWEST, after, max_bytes)
-    }
-
-    /// Like [`Self::segment_after`], for a reader that knows the formats up to `format`.
-    pub fn segment_for(
-        &self,
-        format: Format,
-        after: u64,
-        max_bytes: usize,
-    ) -> Result<Option<(SegmentHead, Vec<u8>)>, ReadError> {
         self.check_event_end(after)?;
         self.read_at(None, after, |published| {
             if after >= published.view.revision {
                 return Ok(None);
             }
-            let format = format.min(Format::of_level(published.view.level));
             blocking(|| {
-                let (mut head, events) = published.segment_after(format, after, max_bytes)?;
+                let (mut head, events) = published.segment_after(after, max_bytes)?;
                 // Those after the read, because pruning may have gone on meanwhile.
                 let retention = self.view().retention;
-                head.omissions = match format {
-                    Format::One => Omissions::total(head.without.clone()),
-                    Format::Two => Omissions::up_to(&head.without, |it| retention.horizon_of(it)),
-                };
-                let file = head.finish(events, format);
+                head.omissions = Omissions::up_to(&head.without, |it| retention.horizon_of(it));
+                let file = head.finish(events);
                 Ok(Some((head, file.map_err(|error| encoding_failed(&error))?)))
             })
         })
@@ -59,7 +47,6 @@ impl Store {
 impl Published {
     fn segment_after(
         &self,
-        format: Format,
         after: u64,
         max_bytes: usize,
     ) -> Result<(SegmentHead, Builder), StoreError> {
@@ -69,7 +56,8 @@ impl Published {
         let mut without = BTreeSet::new();
         let mut head = SegmentHead {
             cluster: self.view.cluster,
-            level: self.view.level,
+            // A load expects deltas only from this level on, and older data has not always been raised yet.
+            level: self.view.level.max(VERSION_RETENTION),
             first: after + 1,
             last: after,
             events: 0,
@@ -97,15 +85,14 @@ impl Published {
                     return Err(missing(read_up_to + 1));
                 }
                 (read_up_to, digest) = (recorded.revision(), recorded.digest);
-                let Some(versions) =
-                    self.versions(format, &recorded, &mut prefetched, &mut without)?
+                let Some(versions) = self.versions(&recorded, &mut prefetched, &mut without)?
                 else {
                     continue;
                 };
                 head.events += 1;
                 (head.last, head.time, head.digest) =
                     (recorded.revision(), recorded.envelope.time, recorded.digest);
-                let (bodies, saved) = self.bodies(format, &recorded, versions, &mut written)?;
+                let (bodies, saved) = self.bodies(&recorded, versions, &mut written)?;
                 let envelope = recorded.encoded;
                 // Whole bodies count, because they bound the work and the memory.
                 bytes += saved + builder.add(&Archived { envelope, bodies });
@@ -175,7 +162,6 @@ impl Published {
     /// The version that each change of an event wrote, if it is retained. `None` for a renewal that has expired since its event was read.
     fn versions(
         &self,
-        format: Format,
         recorded: &Recorded,
         prefetched: &mut Option<IntoIter<Arc<Object>>>,
         without: &mut BTreeSet<Text>,
@@ -195,10 +181,7 @@ impl Published {
         for record in written {
             if !self.is_retained(record) {
                 without.insert(record.key.resource.clone());
-                versions.push(match format {
-                    Format::One => None,
-                    Format::Two => self.current_at_horizon(record)?,
-                });
+                versions.push(self.current_at_horizon(record)?);
                 continue;
             }
             match found
@@ -228,7 +211,6 @@ impl Published {
     /// An event's bodies, and the bytes that deltas saved. `written` has each object's last version in this segment.
     fn bodies(
         &self,
-        format: Format,
         recorded: &Recorded,
         versions: Versions,
         written: &mut BTreeMap<Key, Arc<Object>>,
@@ -241,16 +223,14 @@ impl Published {
                 continue;
             };
             let mut body = object.body();
-            if format == Format::Two {
-                let known = written.insert(record.key.clone(), object.clone());
-                if deltas::may_be_delta(&recorded.envelope, record)
-                    && record.revision > self.view.retention.horizon_of(&record.key.resource)
-                    && let Some(replaced) = self.replaced(record, known)?
-                {
-                    let whole = body.len();
-                    body = deltas::encode(body, &replaced);
-                    saved += whole - body.len();
-                }
+            let known = written.insert(record.key.clone(), object.clone());
+            if deltas::may_be_delta(&recorded.envelope, record)
+                && record.revision > self.view.retention.horizon_of(&record.key.resource)
+                && let Some(replaced) = self.replaced(record, known)?
+            {
+                let whole = body.len();
+                body = deltas::encode(body, &replaced);
+                saved += whole - body.len();
             }
             bodies.push(Some((object.salt, body)));
         }

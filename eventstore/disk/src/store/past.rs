@@ -178,20 +178,26 @@ impl Store {
         let Some(event) = containing(revision)?.filter(|event| event.first <= revision) else {
             return Ok(());
         };
-        let first = match event.happened {
-            EventKind::Restored { .. } if revision < event.last => {
-                let before = containing(event.first - 1)?;
-                let raised = before.filter(|before| prepares_restore(before, &event));
-                raised.map_or(event.first, |raised| raised.first)
+
+        let mut following = None;
+        while is_preparation(following.as_ref().unwrap_or(&event)) {
+            match containing(following.as_ref().unwrap_or(&event).last + 1)? {
+                Some(next) if next.id.uuid == event.id.uuid => following = Some(next),
+                Some(_) | None => return Ok(()),
             }
-            EventKind::VersionRaised { .. } | EventKind::ClockStepped { .. } => {
-                match containing(event.last + 1)? {
-                    Some(next) if prepares_restore(&event, &next) => event.first,
-                    _ => return Ok(()),
-                }
-            }
-            _ => return Ok(()),
-        };
+        }
+        let restore = following.as_ref().unwrap_or(&event);
+        if !matches!(restore.happened, EventKind::Restored { .. }) || revision == restore.last {
+            return Ok(());
+        }
+
+        let mut first = event.first;
+        while let Some(before) = containing(first - 1)?
+            && before.last < first
+            && prepares_restore(&before, restore)
+        {
+            first = before.first;
+        }
         Err(ReadError::Lost {
             asked: revision,
             ends: first - 1,
@@ -208,15 +214,17 @@ impl Store {
         }
         let events = self.read_at(None, revision, |published| {
             let newest = published.view.revision;
-            blocking(|| published.history.recorded(revision, newest, 3))
+            blocking(|| {
+                published
+                    .history
+                    .recorded(revision, newest, MAX_PREPARATIONS + 2)
+            })
         })?;
         let mut events = events.iter().map(|event| &event.envelope);
         let (Some(last), Some(next)) = (events.next(), events.next()) else {
             return Ok(None);
         };
-        let raised = events
-            .next()
-            .is_some_and(|following| prepares_restore(next, following));
+        let raised = events.any(|following| prepares_restore(next, following));
         let restored = raised || matches!(next.happened, EventKind::Restored { .. });
         Ok((restored && last.time < time).then_some(last.time))
     }
@@ -352,14 +360,22 @@ impl Store {
     }
 }
 
-/// Whether `event` is the level raise or the step of the clock that the restore `next` needed.
-/// The previous cluster may have issued that event's revision too.
-fn prepares_restore(event: &Envelope, next: &Envelope) -> bool {
+/// A restore may first raise the level, and then step the clock.
+const MAX_PREPARATIONS: usize = 2;
+
+fn is_preparation(event: &Envelope) -> bool {
     matches!(
         event.happened,
         EventKind::VersionRaised { .. } | EventKind::ClockStepped { .. }
-    ) && matches!(next.happened, EventKind::Restored { .. })
-        && event.id.uuid == next.id.uuid
+    )
+}
+
+/// Whether `event` is a level raise or a step of the clock that the later `restore` needed.
+/// The previous cluster may have issued that event's revision too.
+fn prepares_restore(event: &Envelope, restore: &Envelope) -> bool {
+    is_preparation(event)
+        && matches!(restore.happened, EventKind::Restored { .. })
+        && event.id.uuid == restore.id.uuid
 }
 
 /// A range of (namespace, name), narrowed to a namespace.

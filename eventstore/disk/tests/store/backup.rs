@@ -503,12 +503,10 @@ fn backup_excludes_history_pruned_before_archiving() {
     assert_eq!(again.horizon(), 0);
     assert!(again.object_at(&map("m3"), 5).unwrap().is_some());
     let of_deployments = again.view().retention.horizon_of("apps/deployments");
-    assert_eq!(of_deployments, fixture.store.view().revision + 1);
-    assert!(
-        again
-            .list_at("apps/deployments", None, newest, .., 9)
-            .is_err()
-    );
+    assert_eq!(of_deployments, newest + 1);
+    let deployments_at = |revision| again.list_at("apps/deployments", None, revision, .., 9);
+    assert!(deployments_at(newest).is_err());
+    assert_eq!(deployments_at(newest + 1).unwrap().objects.len(), 1);
     again.verify(0..=u64::MAX, |_| {}).unwrap();
 
     // An archive started now begins at the horizon.
@@ -537,7 +535,7 @@ fn backup_excludes_history_pruned_before_archiving() {
 
 /// The base contains the resource, but some later versions were pruned before they were archived.
 #[test]
-fn excluded_resource_is_not_loaded_from_the_base() {
+fn a_resource_that_is_pruned_after_the_base_loads_with_its_last_version() {
     let (_folder, directory, mut fixture, _) = backed_up_store();
     let key = Key::new("apps/deployments", "n", "d");
     let put_again = |fixture: &mut TestStore, numbers: std::ops::RangeInclusive<u128>| {
@@ -564,7 +562,7 @@ fn excluded_resource_is_not_loaded_from_the_base() {
     let again = files.load(&directory, "again").unwrap();
     let view = again.view();
     assert_eq!(view.digest, fixture.store.view().digest);
-    assert!(view.get(&key).is_none(), "{:?}", view.get(&key));
+    assert_eq!(view.get(&key), fixture.store.view().get(&key));
     assert!(view.list("configmaps", None).count() > 0);
     again.verify(again.horizon()..=u64::MAX, |_| {}).unwrap();
 }
@@ -587,4 +585,39 @@ fn base_without_segments_loads() {
     let now: Vec<_> = view.list("configmaps", None).cloned().collect();
     assert_eq!(now, objects.unwrap().objects);
     alone.verify(alone.horizon()..=u64::MAX, |_| {}).unwrap();
+}
+
+#[test]
+fn a_file_of_format_1_is_merged_into_format_2() {
+    const RELEASE_0_2: &str = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../api/tests/data/released/242065c4.tar.xz"
+    );
+    let mut tar = std::process::Command::new("tar");
+    tar.args(["-xOf", RELEASE_0_2, "--wildcards", "backup/*/events/0*"]);
+    let mut files = Files {
+        base: Vec::new(),
+        segments: vec![tar.output().unwrap().stdout],
+    };
+    assert!(files.segments[0].starts_with(b"reckon events 1\n"));
+
+    // The store is still at the release's level, and writes its events again in format 2.
+    let folder = tempfile::tempdir().unwrap();
+    let directory = directory(folder.path());
+    let original = files.load(&directory, "original").unwrap();
+    let rewritten = Files::of(&original, 100_000);
+    let loaded = rewritten.load(&directory, "rewritten").unwrap();
+    assert_eq!(loaded.view().digest, original.view().digest);
+
+    let mut merge = Merge::begin(Segment::read(&rewritten.segments[0]).unwrap(), None);
+    assert!(merge.add(Segment::read(&files.segments[0]).unwrap()));
+    let alone = Merge::begin(Segment::read(&files.segments[0]).unwrap(), None);
+    for (name, merge) in [("mixed", merge), ("alone", alone)] {
+        files.segments = vec![merge.finish().unwrap().1];
+        assert!(files.segments[0].starts_with(b"reckon events 2\n"));
+
+        let merged = files.load(&directory, name).unwrap().view();
+        assert_eq!(merged.digest, original.view().digest, "{name}");
+        assert!(merged.objects().eq(original.view().objects()), "{name}");
+    }
 }

@@ -4,7 +4,6 @@ use crate::backup::Files;
 use crate::builders::*;
 use crate::folder::{TestStore, crash_image, directory, faulty};
 use eventstore::{Command, Digest, Horizons, Key, Object, VERSION_RETENTION};
-use eventstore_disk::backup::{Format, Segment};
 use eventstore_disk::{Packing, Store, StoreConfig};
 use seams::{Directory, Order, Range};
 use std::collections::BTreeMap;
@@ -167,8 +166,6 @@ fn nothing_is_packed_or_indexed_below_level_7() {
     let before = fixture.store.disk_statistics().keys_written;
     assert_eq!(settle(&fixture.store), Packing::default());
     assert_eq!(fixture.store.disk_statistics().keys_written, before);
-    let (_, file) = fixture.store.segment_after(0, usize::MAX).unwrap().unwrap();
-    assert!(file.starts_with(b"reckon events 1\n"));
     // What was written before is packed afterwards.
     fixture.commit(proposal(next(&fixture), Command::RaiseVersion { level: 7 }));
     assert_eq!(settle(&fixture.store).versions, 36);
@@ -268,18 +265,6 @@ fn a_backup_has_deltas_across_its_files() {
     let files = Files::of(&fixture.store, 200_000);
     assert!(files.base[0].starts_with(b"reckon base 2\n"));
     check(&files.load(&directory, "from-base").unwrap(), &written);
-
-    // A client of an earlier release gets what it can read.
-    let (_, file) = fixture
-        .store
-        .segment_for(Format::One, 130, 1)
-        .unwrap()
-        .unwrap();
-    assert!(file.starts_with(b"reckon events 1\n"));
-    let (_, body) = Segment::read(&file).unwrap().events[0].bodies[0]
-        .clone()
-        .unwrap();
-    assert_eq!(body, written[&131].1.as_ref().unwrap().body());
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use super::queue::{self, Receiver, Sender};
 use crate::config::audit::AuditLogConfig;
 use apiserver::audit::Counters;
-use eventstore::{Stamps, Time, VERSION_RETENTION, View};
+use eventstore::{Stamps, Time, View};
 use replica::Replica;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -54,7 +54,6 @@ impl Now {
         match self.view.level {
             // The state is not loaded yet.
             0 => by_wall.min(0),
-            1..VERSION_RETENTION => by_wall,
             _ if by_wall < 0 => by_cluster,
             _ => by_wall.min(by_cluster),
         }
@@ -220,7 +219,7 @@ mod tests {
 
     fn at(wall: SystemTime, clock: SystemTime) -> Now {
         let mut view = View::default();
-        view.level = VERSION_RETENTION;
+        view.level = eventstore::MAX_SUPPORTED_VERSION;
         let clock = Time::from_ms(since_epoch(clock).as_millis() as i64);
         Now { wall, clock, view }
     }

@@ -10,15 +10,12 @@ use apiserver::response::unavailable;
 use apiserver::secrets::records::{Active, State};
 use apiserver::secrets::{Keyring, Provider};
 use apiserver::server_write;
-use eventstore::{Intent, Key, VERSION_CHOSEN_UID, View};
+use eventstore::{Intent, Key, View};
 use replica::membership::stored::unchanged;
 use replica::{Draft, Replica, Request};
 use serde_json::Value;
 use tokio::time::Instant;
 use types::error::StatusError;
-
-/// No release that cannot open Secrets reads a log of this level, so none can return as a member.
-const MIN_LEVEL: u32 = VERSION_CHOSEN_UID;
 
 pub(super) fn conflict(message: impl Into<String>) -> StatusError {
     StatusError::new(409, "Conflict", message, Value::Null)
@@ -126,11 +123,6 @@ async fn add(
     before: State,
 ) -> Result<(), StatusError> {
     let newest = common_key(keeper, view).await.map_err(conflict)?;
-    if view.level < MIN_LEVEL {
-        return Err(conflict(
-            "the format level has not been raised yet; upgrade every server, and try again",
-        ));
-    }
     let number = match &before {
         // The leader may have followed the KMS before an operator's script asks for it.
         State::On(active)

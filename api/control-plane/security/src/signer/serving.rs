@@ -85,13 +85,11 @@ impl Signers {
                 let intent = Intent::Reconcile {
                     what: format!("record the approved addresses of node {node}").into(),
                 };
-                Ok(record.put(view, &node).map(|change| {
-                    Draft::objects(
-                        intent,
-                        vec![stored::unchanged(view, Record::key(&node))],
-                        vec![change],
-                    )
-                }))
+                Ok(Some(Draft::objects(
+                    intent,
+                    vec![stored::unchanged(view, Record::key(&node))],
+                    vec![record.put(&node)],
+                )))
             },
         )
         .await;

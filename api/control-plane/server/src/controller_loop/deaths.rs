@@ -1,9 +1,7 @@
 //! Marks the decision in progress, and after a crash records in the log in which one this server died.
 
 use apiserver::server_write;
-use eventstore::{
-    Change, Expectation, Expected, Intent, Key, Mutation, Time, VERSION_RETENTION, View,
-};
+use eventstore::{Change, Expectation, Expected, Intent, Key, Mutation, Time, View};
 use reconcilers::World;
 use reconcilers::set_aside::{self, Record};
 use replica::membership::stored;
@@ -160,8 +158,7 @@ impl DeathRecorder {
                 .get(&Record::key(death.uid))
                 .map_or(0, |record| record.revision());
             // An attempt with an unknown outcome may have changed it, and one death must not count as two.
-            if view.level < VERSION_RETENTION || earlier.is_some_and(|earlier| earlier != revision)
-            {
+            if earlier.is_some_and(|earlier| earlier != revision) {
                 return Ok(None);
             }
             self.attempted_from = Some(revision);

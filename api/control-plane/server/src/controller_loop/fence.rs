@@ -1,14 +1,11 @@
 //! Keeps a decision from deleting anything after a restore has brought back the object whose absence it rested on.
 
-use eventstore::{Expectation, Expected, Key, VERSION_FACTS, restore_fence};
+use eventstore::{Expectation, Expected, Key, restore_fence};
 use reconcilers::{Decided, World, resource};
 use types::write::Operation;
 
 /// `world` is the one that the drafts were decided over.
 pub(super) fn add(drafts: &mut [Decided], world: &World) {
-    if world.level < VERSION_FACTS {
-        return;
-    }
     let key = restore_fence();
     let is = world
         .restore_fence

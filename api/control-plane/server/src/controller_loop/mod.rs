@@ -248,8 +248,8 @@ impl ControllerLoop {
             // Nodes cannot renew their Leases meanwhile, so they get a new grace period afterwards.
             (leads, self.configured_term) = (false, None);
         }
-        let number =
-            (leads && view.position.term == status.term && view.level > 0).then_some(status.term);
+        let number = (leads && view.position.term == status.term && replica.has_reached_floor())
+            .then_some(status.term);
         if number == self.term.as_ref().map(|term| term.number) {
             return;
         }

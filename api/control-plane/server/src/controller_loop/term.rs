@@ -7,7 +7,7 @@ use super::decision::{Admitted, Answered, Decision, Source, decisions};
 use super::propose::Proposer;
 use super::{BrokenDecisions, LeaderError, LoopMetrics, POLL_INTERVAL};
 use apiserver::registry::Registry;
-use eventstore::{Command, Round, Time, VERSION_ROUND_DIGEST};
+use eventstore::{Command, Round, Time};
 use reconcilers::{
     Draft, LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, namespace_of,
     run_observed_round,
@@ -162,11 +162,7 @@ impl Term {
             decided: decided.map(|(name, key)| (name.into(), key)).collect(),
             logic: LOGIC,
         };
-        let round = if world.level >= VERSION_ROUND_DIGEST {
-            Command::DigestedRound(round, outcome.digest)
-        } else {
-            Command::Round(round)
-        };
+        let round = Command::DigestedRound(round, outcome.digest);
         self.propose(shared, Some(round), batch, now).await;
         Ok(())
     }

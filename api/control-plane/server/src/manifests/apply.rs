@@ -3,7 +3,7 @@
 use super::record::{Record, Step, server_id};
 use apiserver::handlers::atomic_apply::{Failure, LocalApply};
 use apiserver::{ApiState, server_write};
-use eventstore::{Digest, Intent, Rejection, VERSION_RETENTION, View};
+use eventstore::{Digest, Intent, Rejection, View};
 use protocol::{AppliedObject, Manifest};
 use replica::{Draft, ProposeError, Replica};
 use std::sync::Arc;
@@ -45,11 +45,9 @@ pub async fn apply(api: Arc<ApiState>, file: Manifest, is_stale: bool) -> Result
         let Ok(view) = replica.linearizable(deadline).await else {
             return Ok(Outcome::Postponed);
         };
-        if view.level < VERSION_RETENTION {
-            return Err(format!(
-                "manifests need format level {VERSION_RETENTION}, but the cluster is at {}; see 'reckon upgrade status'",
-                view.level
-            ));
+        // The state before the bootstrap would refuse every object.
+        if view.level == 0 {
+            return Ok(Outcome::Postponed);
         }
         let (own, members) = server_ids(replica, &view);
         let mut record = Record::of(&view, &name);

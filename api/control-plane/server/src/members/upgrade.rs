@@ -6,6 +6,7 @@ use apiserver::response::{Reply, propose_error, unavailable};
 use eventstore::Rejection;
 use futures::future::join_all;
 use protocol::{Build, FinishedUpgrade, UpgradeServer, UpgradeStatus};
+use raft::Member;
 use replica::ProposeError;
 use replica::log_version::{self, Support};
 use seams::Peer;
@@ -14,21 +15,23 @@ use types::error::StatusError;
 pub(super) async fn status(call: &RequestContext) -> Reply {
     let replica = call.replica();
     let members = log_version::survey(replica).await;
-    let servers = members.iter().map(|(peer, support)| async move {
-        UpgradeServer {
-            name: peer.name.clone(),
-            supported_level: support.map(|it| it.level),
-            manual_upgrade: support.is_some_and(|it| it.is_manual),
-            build: match support {
-                Some(_) => builds::of(replica, peer).await,
-                None => Build::default(),
-            },
-        }
-    });
+    let servers = members
+        .iter()
+        .map(|(Member { peer, .. }, support)| async move {
+            UpgradeServer {
+                name: peer.name.clone(),
+                supported_level: support.map(|it| it.level),
+                manual_upgrade: support.is_some_and(|it| it.is_manual),
+                build: match support {
+                    Some(_) => builds::of(replica, peer).await,
+                    None => Build::default(),
+                },
+            }
+        });
     let servers = join_all(servers).await;
     let status = UpgradeStatus {
         level: replica.view().level,
-        held: servers.iter().any(|it| it.manual_upgrade) && log_version::may_be_held(replica),
+        held: servers.iter().any(|it| it.manual_upgrade),
         servers,
     };
     Reply::json(200, &status)
@@ -72,11 +75,11 @@ pub(super) async fn finish(call: &RequestContext) -> Result<Reply, StatusError> 
 }
 
 /// The highest level that any member supports. The error names each member that could not follow a log at that level.
-fn target_level(level: u32, members: &[(Peer, Option<Support>)]) -> Result<u32, String> {
+fn target_level(level: u32, members: &[(Member, Option<Support>)]) -> Result<u32, String> {
     let supported = members.iter().filter_map(|(_, it)| Some((*it)?.level));
     let target = supported.fold(level, u32::max);
-    let causes = members.iter().filter_map(|(peer, support)| {
-        let Peer { name, address, .. } = peer;
+    let causes = members.iter().filter_map(|(member, support)| {
+        let Peer { name, address, .. } = &member.peer;
         match support {
             None => Some(format!(
                 "{name} does not answer at {address} and may run an earlier release (start it, or run 'reckon member remove {name}')"

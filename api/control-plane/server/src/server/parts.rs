@@ -351,8 +351,11 @@ fn start_maintenance(config: &Config, core: &Core, background: &mut Vec<AbortHan
     background.push(tasks::spawn("bootstrap", bootstrap));
     background.extend(maintenance::spawn(
         replica,
-        config.manual_upgrade,
-        config.scrub_rate,
+        maintenance::Settings {
+            manual_upgrade: config.manual_upgrade,
+            scrub_rate: config.scrub_rate,
+            packs_history: config.packs_history,
+        },
     ));
     background.push(tasks::spawn(
         "catalog",

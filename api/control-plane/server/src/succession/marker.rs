@@ -8,7 +8,7 @@ use std::time::Duration;
 use archive::ArchiveError;
 use archive::markers::Marker;
 use archive::opener::Opener;
-use eventstore::{Digest, Time, VERSION_OWNERSHIP};
+use eventstore::{Digest, Time};
 use protocol::Checkpoint;
 use replica::{Replica, Topic};
 use security::tls::IdentityFiles;
@@ -82,9 +82,7 @@ impl<'a> Markers<'a> {
     pub async fn run(self, has_old_archive: &AtomicBool) {
         loop {
             self.replica.tick(POLL_INTERVAL).await;
-            if !self.replica.node().status().leads()
-                || self.replica.view().level < VERSION_OWNERSHIP
-            {
+            if !self.replica.node().status().leads() || !self.replica.has_reached_floor() {
                 continue;
             }
             let own = Greeting::of(self.replica);

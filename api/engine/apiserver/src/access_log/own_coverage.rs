@@ -3,9 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use eventstore::{
-    Actor, Cause, EventKind, Intent, Time, VERSION_COVERAGE, VERSION_CREDENTIAL, View,
-};
+use eventstore::{Actor, Cause, EventKind, Intent, Time, View};
+use replica::level_floor::FLOOR;
 use replica::membership::stored;
 use replica::{Draft, Replica};
 use tokio::time::Instant;
@@ -26,8 +25,6 @@ pub(super) struct OwnCoverage {
     stored: Option<Instant>,
     /// Whether the record before this process had recording off. It is kept, because a write with an unknown outcome is repeated.
     was_off: Option<bool>,
-    /// The format level at which it was last stored.
-    level: u32,
 }
 
 impl OwnCoverage {
@@ -37,13 +34,12 @@ impl OwnCoverage {
             launched,
             stored: None,
             was_off: None,
-            level: 0,
         }
     }
 
     /// Whether the log should have this process's record, and lacks it.
     pub fn is_unrecorded(&self, replica: &Replica) -> bool {
-        self.stored.is_none() && replica.view().level >= VERSION_COVERAGE
+        self.stored.is_none() && replica.has_reached_floor()
     }
 
     pub fn has_unrecorded_crash(&self, replica: &Replica) -> bool {
@@ -52,14 +48,13 @@ impl OwnCoverage {
 
     pub fn is_due(&self, replica: &Replica) -> bool {
         let interval = Duration::from_millis(RENEWAL_MS.unsigned_abs());
-        let is_outdated =
-            |at: Instant| at.elapsed() >= interval || self.level < replica.view().level;
+        let is_outdated = |at: Instant| at.elapsed() >= interval;
         self.is_unrecorded(replica) || self.stored.is_some_and(is_outdated)
     }
 
     /// Returns the access record that shows a changed setting in history. After a failure it stays due.
     pub async fn store(&mut self, replica: &Replica, unwritten: Option<Time>) -> Option<Unwritten> {
-        let (name, level) = (replica.name(), replica.view().level);
+        let name = replica.name();
         let mut request = replica.request(Actor::Server { name: name.into() }, Cause::default());
         let plan = |view: &View| Ok::<_, Infallible>(Some(self.draft(replica, view, unwritten)));
         let written = stored::write(replica, &mut request, Instant::now() + WRITE_TIMEOUT, plan);
@@ -67,7 +62,6 @@ impl OwnCoverage {
             tracing::debug!(%error, "failed to record which accesses this server records; retrying");
             return None;
         }
-        self.level = level;
         let is_first = self.stored.replace(Instant::now()).is_none();
         let detail = match self.start.is_off {
             true => "the recording of accesses was turned off (--no-access-history)",
@@ -103,12 +97,10 @@ impl OwnCoverage {
         Draft::objects(Intent::Reconcile { what }, expectations, changes)
     }
 
-    /// None if the stored one is right for this level.
+    /// None if the stored one is complete.
     fn new_cluster_record(&self, replica: &Replica, view: &View) -> Option<ClusterCoverage> {
         let stored = ClusterCoverage::of(view);
-        let lacks_credentials = view.level >= VERSION_CREDENTIAL
-            && stored.as_ref().is_none_or(|it| it.credentials.is_none());
-        if stored.is_some() && !lacks_credentials {
+        if stored.as_ref().is_some_and(|it| it.credentials.is_some()) {
             return None;
         }
 
@@ -116,9 +108,7 @@ impl OwnCoverage {
             unknown_before: (!self.saw_creation(replica)).then(|| replica.now()),
             credentials: None,
         });
-        if lacks_credentials {
-            record.credentials = Some(beginning_of_credentials(replica));
-        }
+        record.credentials = Some(beginning_of_credentials(replica));
         Some(record)
     }
 
@@ -129,10 +119,11 @@ impl OwnCoverage {
     }
 }
 
+/// A cluster that was created below the floor has recorded none until now.
 fn beginning_of_credentials(replica: &Replica) -> Beginning {
     let first = replica.store().recorded_at(1).ok().flatten();
     if let Some(EventKind::Bootstrapped { level, .. }) = first.map(|it| it.envelope.happened)
-        && level >= VERSION_CREDENTIAL
+        && level >= FLOOR
     {
         return Beginning { time: None };
     }

@@ -2,7 +2,7 @@
 //!
 //! Strangers get none, so they can write nothing to the log. No record has an admission message, which may quote the object.
 
-use eventstore::{Key, VERSION_COVERAGE, VERSION_CREDENTIAL, VERSION_FACTS, View};
+use eventstore::{Key, View};
 use kinds::catalog::Catalog;
 use protocol::{AccessVerb, Refusal, RefusedBy};
 use types::access::{Access, User};
@@ -44,25 +44,9 @@ impl AccessLog {
         let mut access = Counted::new(refused.sender, AccessVerb::Denied, &asked, &refused.detail);
         let account = account.map(|key| record_key(&AccessVerb::Denied, &key));
 
-        if view.level >= VERSION_CREDENTIAL {
-            access.keys.extend(account);
-            access.refusal = Some(refusal);
-            return self.count(access);
-        }
-
-        // Earlier levels have one key for a record, and only these sorts of refusal.
-        let is_forbidden = refusal.by == RefusedBy::Authorization && refusal.code == 403;
-        let is_known = match account {
-            Some(account) => {
-                access.keys = vec![account];
-                view.level >= VERSION_FACTS
-                    && (is_forbidden || refusal.by == RefusedBy::Authentication)
-            }
-            None => view.level >= VERSION_COVERAGE && is_forbidden,
-        };
-        if is_known {
-            self.count(access);
-        }
+        access.keys.extend(account);
+        access.refusal = Some(refusal);
+        self.count(access);
     }
 }
 

@@ -4,7 +4,7 @@ use super::coverage::Start;
 use super::own_coverage::OwnCoverage;
 use super::tally::{Tally, Unwritten};
 use super::{AccessLog, Inner};
-use eventstore::{Cause, Facts, Intent, Time, VERSION_RETENTION};
+use eventstore::{Cause, Facts, Intent, Time};
 use replica::membership::stored;
 use replica::{Draft, ProposeError, Replica, Request};
 use std::collections::VecDeque;
@@ -103,7 +103,7 @@ async fn run(
     ));
     let mut coverage = OwnCoverage::new(start, log.settings.launched);
     let mut waiting = Vec::new();
-    let is_allowed = || replica.view().level >= VERSION_RETENTION;
+    let is_allowed = || replica.has_reached_floor();
     let mut wakeups = replica.wakeups(INTERVAL);
     loop {
         let has_records = !queue.0.is_empty() || log.tally().has_due(Instant::now());

@@ -10,7 +10,7 @@ use protocol::routes::PREFIX;
 use types::error::StatusError;
 
 /// These change only the mirror's own settings, or nothing.
-const WRITABLE_ROUTES: [&str; 11] = [
+const WRITABLE_ROUTES: [&str; 12] = [
     "clock",
     "encryption",
     "holds",
@@ -22,6 +22,7 @@ const WRITABLE_ROUTES: [&str; 11] = [
     "shred",
     "source-admission",
     "source-audit",
+    "upgrade",
 ];
 const MAX_WARNINGS: usize = 3;
 

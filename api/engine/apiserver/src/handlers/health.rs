@@ -22,7 +22,7 @@ type Outcome = (&'static str, Option<String>);
 fn names(api: &ApiState, endpoint: &str) -> Vec<&'static str> {
     let mut names = vec!["ping", "log"];
     if endpoint != "livez" {
-        names.extend(["leader", "secrets-key"]);
+        names.extend(["leader", "format-level", "secrets-key"]);
         names.extend(api.readiness.iter().map(|check| check.name));
     }
     names
@@ -54,6 +54,8 @@ async fn run(api: &ApiState, names: Vec<&'static str>, deadline: Instant) -> Vec
                 }
                 .describe(replica.name())
             }),
+            // Before the first event there is no level, and other checks fail.
+            "format-level" => replica.below_floor().filter(|_| replica.view().level > 0),
             "secrets-key" => api.registry().secrets().fault(&replica.view()),
             _ => api
                 .readiness

@@ -7,7 +7,7 @@ use super::keys::{self, PublicKey};
 use crate::errors;
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
-use eventstore::{Actor, Cause, Intent, VERSION_RETENTION, View};
+use eventstore::{Actor, Cause, Intent, View};
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use replica::Replica;
@@ -62,10 +62,9 @@ impl PrivateKey {
         Ok(Self { id, jwk, secret })
     }
 
-    /// From format level 7, a key has the id that Kubernetes would give it, unless it is published under its short one.
+    /// A key has the id that Kubernetes would give it, unless it is published under its short one.
     fn named_for(mut self, view: &View) -> Self {
-        if view.level >= VERSION_RETENTION
-            && keys::find(view, &self.id).is_none()
+        if keys::find(view, &self.id).is_none()
             && let Some(id) = keys::kubernetes_id(&serde_json::json!(self.jwk))
         {
             self.jwk.common.key_id = Some(id.clone());

@@ -1,9 +1,9 @@
 //! The retention policy that a cluster records when it is created empty.
 
-use crate::log_version::is_partial_bootstrap;
 use crate::{Draft, ProposeError, Replica};
 use eventstore::{
-    Actor, Cause, Command, EventKind, Intent, Key, Retain, RetentionPolicy, VERSION_RETENTION,
+    Actor, Cause, Command, EventKind, Intent, Key, Operation, Retain, RetentionPolicy,
+    VERSION_RETENTION,
 };
 use tokio::time::Instant;
 
@@ -76,7 +76,7 @@ fn is_due(replica: &Replica) -> Result<bool, ProposeError> {
         // Damage in old history must not keep the leader from repairing the system objects.
         Ok(None) | Err(_) => return Ok(false),
     };
-    let is_partial = is_partial_bootstrap(&first.intent);
+    let is_partial = first.operation() == Some(Operation::PartialBootstrap);
     Ok(matches!(
         first.happened,
         EventKind::Bootstrapped { cluster, level }

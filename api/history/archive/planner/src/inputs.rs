@@ -45,8 +45,6 @@ impl Default for Policy {
 }
 
 pub struct Writer<'a> {
-    /// False below the format level that has owners.
-    pub needs_ownership: bool,
     /// Where the last upload ended. None: it failed, or there was none.
     pub archived: Option<u64>,
     /// The earliest revision that a hold keeps.

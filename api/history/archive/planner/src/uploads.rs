@@ -7,7 +7,7 @@ use crate::inputs::{Inputs, Writer};
 pub const OWNERSHIP_EXPIRY_S: u64 = 30;
 
 pub(crate) fn claim(inputs: &Inputs<'_>) -> Option<Action> {
-    let is_due = inputs.writer.as_ref()?.needs_ownership && inputs.is_due(Task::Claim);
+    let is_due = inputs.writer.is_some() && inputs.is_due(Task::Claim);
     is_due.then_some(Action::Claim)
 }
 
@@ -15,8 +15,7 @@ pub(crate) fn claim(inputs: &Inputs<'_>) -> Option<Action> {
 pub(crate) fn owner<'a>(inputs: &'a Inputs<'a>) -> Option<&'a Writer<'a>> {
     let claimed_s = inputs.schedule.succeeded_s(Task::Claim);
     let is_owner = claimed_s.is_some_and(|at| inputs.now_s < at + OWNERSHIP_EXPIRY_S);
-    let writer = inputs.writer.as_ref()?;
-    (is_owner || !writer.needs_ownership).then_some(writer)
+    inputs.writer.as_ref().filter(|_| is_owner)
 }
 
 pub(crate) fn check_keys(inputs: &Inputs<'_>) -> Option<Action> {

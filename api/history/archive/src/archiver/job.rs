@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use archive_planner::Action;
-use eventstore::VERSION_OWNERSHIP;
 use tokio::time::Instant;
 
 use super::context::Context;
@@ -74,9 +73,7 @@ impl Job {
                 Outcome::Claimed(self.ownership, result)
             }
             Action::CheckKeys => {
-                if replica.view().level >= VERSION_OWNERSHIP {
-                    identity::adopt(&root, replica, &self.context.url).await?;
-                }
+                identity::adopt(&root, replica, &self.context.url).await?;
                 let record = Record::of(&replica.view()).unwrap_or_default();
                 let saved = self.end.unwrap_or_default().keyring;
                 let are_intact = bundles::defects(&archive, &record).await?.is_empty()

@@ -35,7 +35,7 @@ pub(super) fn is_archiver(replica: &Replica) -> bool {
     status.leads()
         && view.position.term == status.term
         && replica.refusal().is_none()
-        && view.level > 0
+        && replica.has_reached_floor()
         && !outbound::is_disabled(&view)
 }
 

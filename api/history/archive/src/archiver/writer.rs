@@ -1,7 +1,7 @@
 //! What the leader knows about its archive, and how each action's outcome changes that.
 
 use archive_planner::{Action, BaseState, Damage, Inventory, Lane, Point, Schedule, Task};
-use eventstore::{VERSION_OWNERSHIP, View};
+use eventstore::View;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
@@ -100,7 +100,6 @@ impl Writer {
         let proof = update(&context.shared, |it| it.reports.proof().cloned());
         let end = session.end.as_ref().filter(|_| session.has_uploaded);
         Some(archive_planner::Writer {
-            needs_ownership: view.level >= VERSION_OWNERSHIP,
             archived: end.map(|it| it.revision),
             hold: view.retention.floor(),
             calendar: &view.settings.calendar,

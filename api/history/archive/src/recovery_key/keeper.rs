@@ -5,9 +5,7 @@ use super::{Bundle, BundleEntry, BundleSet, CaKey, Custody, Holder, NeededKey, R
 use apiserver::secrets::records::State;
 use apiserver::server_write;
 use bytes::Bytes;
-use eventstore::{
-    Digest, Key, VERSION_HANDOVER, VERSION_KEY_CUSTODY, VERSION_RECOVERY, View, decode, encode,
-};
+use eventstore::{Digest, Key, VERSION_KEY_CUSTODY, View, decode, encode};
 use replica::Replica;
 use replica::membership::stored;
 use replica::peer_calls::{ask_peers, serve_peers};
@@ -24,8 +22,6 @@ const FILE: &str = "recovery-bundles";
 pub(super) const METHOD_FETCH: &str = "recovery-bundle";
 /// Returns the ids of the keys that a server has, as the JSON of a [`BundleEntry`].
 pub(super) const METHOD_KEYS: &str = "recovery-keys";
-/// From this level on, the record identifies the CA, and no member drops a kept bundle.
-const VERSION_KEPT_KEYS: u32 = VERSION_HANDOVER;
 /// Between two checks: while a cluster starts, and afterwards.
 const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -157,7 +153,7 @@ impl Keeper {
         let mut files = self.updating.lock().await;
         let (replica, view) = (&self.replica, self.replica.view());
         let is_led = replica.node().term_and_leader().is_some();
-        if view.level < VERSION_RECOVERY
+        if !replica.has_reached_floor()
             || !is_led
             || self.is_starting()
             || replica.fenced().is_some()
@@ -199,13 +195,7 @@ impl Keeper {
         may_seal: bool,
     ) -> Result<Option<Record>, String> {
         let before = Record::of(view);
-        let has_level = view.level >= VERSION_KEPT_KEYS;
-        // A member before 0.5 would drop each bundle again that is put back.
-        let known = match has_level {
-            true => self.whole_record(view),
-            false => before.clone(),
-        };
-        let mut record = known.unwrap_or_default();
+        let mut record = self.whole_record(view).unwrap_or_default();
         if before.is_none() {
             let Some(public_key) = self.sources.first_public_key()? else {
                 return Ok(None);
@@ -235,22 +225,19 @@ impl Keeper {
             after: same_file.map_or(view.revision, |entry| entry.after),
             digest,
             key_id: record.key_id(),
-            ca_id: keys.ca_id.filter(|_| has_level),
             ..keys
         };
         record.bundles.retain(|name, _| self.is_member(name));
         let name = self.replica.name().to_owned();
         let is_new = record.bundles.insert(name, own.clone()).as_ref() != Some(&own);
         let store = self.replica.store();
-        if has_level {
-            let had_key = NeededKey::all(view, store).iter().any(NeededKey::is_ca);
-            record.follow_ca(&self.sources.trusted_cas(&bundle), had_key);
-            // While a CA is replaced, the bundle that was sealed last is furthest along.
-            if let Some(id) = own.ca_id
-                && (is_new || record.ca_key == Some(CaKey::External))
-            {
-                record.ca_key = Some(CaKey::Needed { id });
-            }
+        let had_key = NeededKey::all(view, store).iter().any(NeededKey::is_ca);
+        record.follow_ca(&self.sources.trusted_cas(&bundle), had_key);
+        // While a CA is replaced, the bundle that was sealed last is furthest along.
+        if let Some(id) = own.ca_id
+            && (is_new || record.ca_key == Some(CaKey::External))
+        {
+            record.ca_key = Some(CaKey::Needed { id });
         }
         for key in record.needed_keys(view, store) {
             record.keep(&key, &earlier);

@@ -6,7 +6,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::{self, State};
 use apiserver::server_write;
-use eventstore::{VERSION_RECOVERY, View};
+use eventstore::View;
 use protocol::{NewRecoveryKey, RecoveryKeyRequest};
 use replica::Draft;
 use serde_json::Value;
@@ -26,9 +26,6 @@ pub async fn serve(call: &RequestContext, keeper: Option<&Keeper>) -> Result<Rep
     };
     let mut given_up = Vec::new();
     let plan = |view: &View| match Record::of(view) {
-        _ if view.level < VERSION_RECOVERY => Err(conflict(
-            "the format level has not been raised yet; upgrade every server, run 'reckon upgrade finish', and try again",
-        )),
         Some(record) if record.public_key == public_key => {
             let is_verified = call.query.flag("verified");
             Ok(keeper

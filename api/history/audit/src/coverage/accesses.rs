@@ -35,7 +35,7 @@ impl Statement {
         }
 
         let Some(beginning) = recorded.accesses else {
-            let what = "any access, because format level 9 has not been reached";
+            let what = "any access, because no server has begun to record them";
             self.miss(UnseenReason::Unknown, what);
             return None;
         };
@@ -61,7 +61,7 @@ impl Statement {
         what: &str,
     ) -> bool {
         let Some(beginning) = recorded.credentials else {
-            let what = format!("{what}, which need format level 10");
+            let what = format!("{what}, which no server has begun to record");
             self.miss(UnseenReason::Outside, what);
             return false;
         };

@@ -97,9 +97,6 @@ pub struct Notes {
     /// The managers of Argo CD and Flux that would move the cluster forward again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub managers: Vec<ManagerNote>,
-    /// The format level is too low for pods to wait for their predecessors on other nodes.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub may_run_twice: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -13,7 +13,7 @@ use apiserver::registry::outbound;
 use apiserver::secrets::SECRETS;
 use archive::secret_keys::{self, SecretKeys};
 use archive::{Archive, ArchiveError, Chains, Moment, Progress, Source, Until, select_cluster};
-use eventstore::{Body, Change, Key, Mutation, Object, View};
+use eventstore::{Body, Change, Key, MAX_SUPPORTED_VERSION, Mutation, Object, View};
 use eventstore::{Hidden, InFork};
 use eventstore_disk::backup::{Base, Continue, Loader};
 use eventstore_disk::{Store, StoreConfig};
@@ -172,7 +172,7 @@ fn detach(
         before: 0,
         not_before: source.time(),
     };
-    let (cluster, _) = start_new_cluster(&mut writer, 1)?;
+    let (cluster, _) = start_new_cluster(&mut writer, 1, MAX_SUPPORTED_VERSION)?;
     let config = source.get(&World::config_key());
     let config = config.and_then(|config| reconcilers::Config::read(config));
     let config = config.unwrap_or_default();

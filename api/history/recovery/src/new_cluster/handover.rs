@@ -6,7 +6,7 @@ pub mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eventstore::{Change, Hidden, Key, Object, PODS, Text, VERSION_HANDOVER, View};
+use eventstore::{Change, Hidden, Key, Object, PODS, Text, View};
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -110,9 +110,6 @@ impl NodeHandover {
 /// The records of a cluster whose last state `end` was recovered as `now`. `are_nodes_lost`: the operator has said so, and no pod
 /// waits for one without a limit.
 pub(crate) fn records(end: &View, now: &View, are_nodes_lost: bool) -> Vec<Change> {
-    if now.level < VERSION_HANDOVER {
-        return Vec::new();
-    }
     // An earlier recovery may still be waiting.
     let mut nodes = BTreeMap::from_iter(
         NodeHandover::all(now).map(|(node, it)| (node, BTreeSet::from_iter(it.pods))),

@@ -56,7 +56,7 @@ pub fn write(import: Import, data_dir: &Path) -> Result<u64, ArchiveError> {
             level: MAX_SUPPORTED_VERSION,
         },
     )?;
-    start_new_cluster(&mut writer, import.above)?;
+    start_new_cluster(&mut writer, import.above, MAX_SUPPORTED_VERSION)?;
     let mut changes = vec![State::On(import.keyring.header().active.clone()).change()];
     changes.extend(
         import

@@ -32,6 +32,8 @@ use first_start::{IDENTITY, MARKER, UNFINISHED};
 use past::{PastObjects, as_of, revision_of};
 use raft::DiskIdentity;
 use raft_storage::FileDirectory;
+use replica::level_floor::FLOOR;
+use replica::log_version;
 use seams::{Clock, Directory, Entropy, SystemClock, SystemEntropy};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,6 +91,8 @@ pub struct Restored {
     /// Where the new cluster begins.
     pub revision: u64,
     pub digest: String,
+    /// The new cluster's format level.
+    pub level: u32,
     pub events_loaded: u64,
     /// The revision of the base at which loading began, if the archive has earlier history.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -216,7 +220,7 @@ async fn restore_from_chains(
         before: 0,
         not_before: chains.latest,
     };
-    let (cluster, passed_over) = start_new_cluster(&mut writer, gap)?;
+    let (cluster, passed_over) = start_new_cluster(&mut writer, gap, FLOOR)?;
     writer.steps(steps)?;
     sessions::reopen(&mut writer, &before)?;
     let mut records = vec![new_lineage(&before, &store.view(), asked).change()];
@@ -258,6 +262,7 @@ async fn restore_from_chains(
         at_time: time.map_or_else(String::new, Time::milli),
         revision: now.revision,
         digest: now.digest.to_string(),
+        level: now.level,
         events_loaded: loaded.events,
         base: base.filter(|_| chains.omits_earlier_files),
         objects: resources.values().sum(),
@@ -300,15 +305,16 @@ fn known_nodes(then: &PastObjects, end: &View) -> BTreeSet<Text> {
     names.chain(former_nodes::names(end, end.time())).collect()
 }
 
-/// Writes the `restored` event, and returns the new cluster's id and the skipped revisions.
-fn start_new_cluster(writer: &mut Writer, gap: u64) -> Result<(Uuid, Revisions), ArchiveError> {
+/// Writes the `restored` event, and returns the new cluster's id and the skipped revisions. A format level below `min_level` is raised first.
+fn start_new_cluster(
+    writer: &mut Writer,
+    gap: u64,
+    min_level: u32,
+) -> Result<(Uuid, Revisions), ArchiveError> {
     let (cluster, at) = (new_id(writer.outside.entropy).uuid, writer.at);
-    if writer.store.view().level < 2 {
-        // Level 1 has no intent for a restore.
-        let intent = Intent::Reconcile {
-            what: "raise the log's level to 2".into(),
-        };
-        writer.take(intent, Command::RaiseVersion { level: 2 })?;
+    if writer.store.view().level < min_level {
+        let raise = log_version::draft(min_level);
+        writer.take(raise.intent, raise.command)?;
         // It is not part of the restore.
         writer.before = 0;
     }

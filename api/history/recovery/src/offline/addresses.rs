@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use eventstore::VERSION_OWNERSHIP;
 use raft::Offline;
 use replica::membership::moves::{self, Move};
 
@@ -15,15 +14,9 @@ pub fn set_addresses(
     wanted: &[(String, String)],
 ) -> Result<Inspection, OfflineError> {
     let directory = open(data_dir)?;
-    let (mut found, state) =
+    let (mut found, _) =
         Opened::of(directory.clone(), Offline::open(directory.clone())?)?.inspect()?;
     let invalid = |why| Err(OfflineError::Addresses(why));
-    // A lone server has no peer of an earlier release, and may be unable to start at its old address.
-    if state.view().level < VERSION_OWNERSHIP && found.members.len() > 1 {
-        return invalid(format!(
-            "that needs format level {VERSION_OWNERSHIP}; finish the upgrade of all servers first"
-        ));
-    }
     let names = Vec::from_iter(found.members.iter().map(|it| it.name.clone()));
     if let Some((name, _)) = wanted.iter().find(|(name, _)| !names.contains(name)) {
         return invalid(format!(

@@ -128,6 +128,8 @@ pub struct Recovery {
     pub gap: u64,
     /// It goes on above this one.
     pub goes_on_above: u64,
+    /// The format level; 0 if the cluster was never bootstrapped.
+    pub level: u32,
     /// None: there was no other member, so nothing is.
     pub may_be_missing: Option<MayBeMissing>,
     /// The PersistentVolumes whose claims are gone or going. Their reclaim policy is Retain.
@@ -171,6 +173,7 @@ impl Recovery {
             revision: before.whole.revision,
             gap: next.map_or(0, |next| next.gap),
             goes_on_above: next.map_or(0, |next| next.revision),
+            level: next.map_or(0, |next| next.level),
             may_be_missing,
             retained_volumes: next.map_or_else(Vec::new, |next| next.retained_volumes.clone()),
             awaited_nodes: next.map_or_else(Vec::new, |next| next.awaited_nodes.clone()),

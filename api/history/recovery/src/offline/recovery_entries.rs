@@ -17,6 +17,8 @@ use eventstore::{
     Cause, Change, Command, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt,
     State, Time, View, encode,
 };
+use replica::level_floor::FLOOR;
+use replica::log_version;
 use replica::membership::record::{self, Record, Wanted};
 use replica::membership::stored;
 use seams::{Clock, Entropy};
@@ -32,6 +34,7 @@ pub(super) struct RecoveryEntries {
     pub revision: u64,
     /// How many are passed over.
     pub gap: u64,
+    pub level: u32,
     pub retained_volumes: Vec<String>,
     pub awaited_nodes: Vec<String>,
 }
@@ -58,12 +61,9 @@ pub(super) fn recovery_entries(
         cause: 0,
         entries: Vec::new(),
     };
-    if before.level < 2 {
-        // Said in words that the level before has.
-        let intent = Intent::Reconcile {
-            what: "raise the log's level to 2".into(),
-        };
-        writer.take(intent, Command::RaiseVersion { level: 2 })?;
+    if before.level < FLOOR {
+        let raise = log_version::draft(FLOOR);
+        writer.take(raise.intent, raise.command)?;
     }
     let ends = writer.state.view().revision;
     let restored = Command::Restored {
@@ -96,7 +96,7 @@ pub(super) fn recovery_entries(
         writer.take(Intent::Restore { at }, Command::Objects(vec![change]))?;
     }
     let (now, mut lineage) = (writer.state.view(), lineage::read(&before));
-    if before.level >= eventstore::VERSION_OWNERSHIP && !lineage.is_drill {
+    if !lineage.is_drill {
         lineage.predecessor = Some(Predecessor {
             cluster: before.cluster,
             successor: now.cluster,
@@ -121,6 +121,7 @@ pub(super) fn recovery_entries(
     }
     Ok(Some(RecoveryEntries {
         awaited_nodes: handover::awaited_nodes(writer.state.view()),
+        level: writer.state.view().level,
         entries: writer.entries,
         revision: begins,
         gap: begins - ends,
@@ -257,7 +258,7 @@ mod tests {
             )
         };
         assert!(make(State::default(), &asked).unwrap().is_none());
-        for (level, raised) in [(1, 1), (2, 0)] {
+        for (level, raised) in [(1, 1), (FLOOR - 1, 1), (FLOOR, 0), (FLOOR + 1, 0)] {
             let mut state = founded(level);
             let before = state.view().clone();
             let next = make(state.clone(), &asked).unwrap().unwrap();
@@ -272,7 +273,9 @@ mod tests {
             assert!(
                 matches!(happened(1), EventKind::SessionOpened { node, .. } if &**node == "there")
             );
-            assert_eq!(events.len(), raised as usize + 2);
+            // The last event records the predecessor.
+            assert_eq!(events.len(), raised as usize + 3);
+            assert_eq!(next.level, level.max(FLOOR));
 
             let view = state.view();
             assert_ne!(view.cluster, before.cluster);
@@ -301,7 +304,7 @@ mod tests {
             user: "operator".to_owned(),
             secrets: SecretKeys::default(),
         };
-        for level in [1, 2] {
+        for level in [1, FLOOR] {
             let (state, at) = (founded(level), Position { term: 2, index: 5 });
             let next = recovery_entries(
                 state,

@@ -39,7 +39,7 @@ pub struct Context<'a> {
     pub is_upload: bool,
     /// The source validates and allocates, and has objects that the mirror does not record.
     pub is_mirror: bool,
-    /// Whether objects can get their uids back and lose their deletion timestamps. That needs level 8, and a mirror's source cannot do it.
+    /// Whether objects can get their uids back and lose their deletion timestamps. A mirror's source cannot do it.
     pub sets_stamps: bool,
     pub reader: &'a Reader,
     pub programs: &'a Programs<'a>,

@@ -347,8 +347,8 @@ impl Reason {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deletion {
     pub finalizers: Vec<String>,
-    /// A higher format level would cancel it.
-    pub needs_level: bool,
+    /// A Reckon cluster would cancel it, but a mirror's source cannot.
+    pub is_mirrored: bool,
 }
 
 /// Why a restore leaves an object out by design.
@@ -408,7 +408,7 @@ pub enum DataPlace {
 /// Why such a claim does not get its earlier volume.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Unreplaced {
-    NeedsLevel,
+    Mirrored,
     Finalizer(String),
     OwnerMissing,
     Refused(String),

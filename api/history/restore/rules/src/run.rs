@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use admission::write::Environment;
-use eventstore::{Body, Change, Key, Mutation, Object, VERSION_FACTS, View};
+use eventstore::{Body, Change, Key, Mutation, Object, View};
 use past::trial::{Findings, Harm, HasCreated, Trial};
 use past::{Cut, Moment, Read, Reader, Replacements};
 use protocol::{RestoreRequest, RestoreResult};
@@ -56,9 +56,9 @@ pub struct Run {
 impl Run {
     /// `view` is from before `goal` was computed.
     pub fn new(reader: Reader, view: &View, request: RestoreRequest, mut goal: Goal) -> Read<Self> {
-        let sets_stamps = view.level >= VERSION_FACTS && !goal.is_mirror;
+        let sets_stamps = !goal.is_mirror;
         if !sets_stamps && !request.replace_claims.is_empty() {
-            let why = format!("replaceClaims {}", render::NEEDS_LEVEL);
+            let why = format!("replaceClaims {}", render::NOT_ON_A_MIRROR);
             return Err(StatusError::bad_request(why));
         }
 

@@ -4,7 +4,7 @@ use super::edit::Edit;
 use super::{freed, status};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
-use eventstore::{Command, Intent, Retain, RetentionPolicy, VERSION_RETENTION, View};
+use eventstore::{Command, Intent, Retain, RetentionPolicy, View};
 use protocol::retention_syntax as syntax;
 use protocol::{RetentionChange, RetentionReport, RetentionRequest};
 use replica::config::HistoryRetention;
@@ -12,7 +12,6 @@ use replica::retention::plan::{Limits, plan};
 use replica::retention::rules::Rules;
 use replica::retention::{meter, peers};
 use replica::{Draft, ProposeError, Replica};
-use serde_json::Value;
 use tokio::time::Instant;
 use types::error::StatusError;
 
@@ -38,14 +37,6 @@ async fn set(call: &RequestContext) -> Result<RetentionReport, StatusError> {
     let asked: RetentionRequest = serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("invalid request body: {error}")))?;
     let (replica, view) = (call.replica(), latest(call).await?);
-    if view.level < VERSION_RETENTION {
-        let why = format!(
-            "a retention policy needs format level {VERSION_RETENTION}, but the cluster is at {}: upgrade every server first and \
-             run 'reckon upgrade finish', or use --history-retention",
-            view.level
-        );
-        return Err(StatusError::new(409, "Conflict", why, Value::Null));
-    }
     let edit = Edit::of(call, &asked)?;
     let policy = edit.apply(view.settings.policy.as_ref())?;
     let leader = peers::leader_flags(replica).await;

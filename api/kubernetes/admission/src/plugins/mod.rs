@@ -32,7 +32,6 @@ mod signer_rights;
 mod signing_requests;
 mod storage_protection;
 mod unfinished_upgrade;
-mod volume_months;
 
 pub use namespace_lifecycle::IMMORTAL_NAMESPACES;
 pub use pod_security::PodSecurityConfig;
@@ -75,7 +74,6 @@ impl Chain {
             Arc::new(signing_requests::SigningRequests),
             Arc::new(signer_rights::SignerRights),
             Arc::new(unfinished_upgrade::UnfinishedUpgrade),
-            Arc::new(volume_months::VolumeMonths),
             Arc::new(device_admin_access::DeviceAdminAccess),
             Arc::new(claim_status_access::ClaimStatusAccess),
             Arc::new(param_access::ParamAccess),

@@ -66,11 +66,7 @@ impl Pending {
             // Policies and validating webhooks see the uid that the object will have.
             let is_reviewed = env.dynamic.has_webhooks || env.dynamic.policies.is_some();
             let uid = &self.object["metadata"]["uid"];
-            if is_reviewed
-                && uid.is_null()
-                && !env.origin.is_restore()
-                && cluster.base().level >= eventstore::VERSION_CHOSEN_UID
-            {
+            if is_reviewed && uid.is_null() && !env.origin.is_restore() {
                 self.object["metadata"]["uid"] = env.random.uid().to_string().into();
             }
             return Ok(warnings);

@@ -115,6 +115,7 @@ fn recovered(made: &Recovery) -> String {
         revision,
         gap,
         goes_on_above,
+        level,
         may_be_missing,
         retained_volumes,
         awaited_nodes,
@@ -157,7 +158,7 @@ fn recovered(made: &Recovery) -> String {
     });
     format!(
         "{name} is now the only member of cluster {cluster}.\nIt is at revision {revision}, written at {} (log entry \
-         {}).\n{uncertain}{earlier}{}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
+         {}).\n{uncertain}{earlier}{}{}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
          clients can reach them,\nbecause they could form a separate cluster.\nThen add new servers with empty data directories: reckon \
          token create server\n",
         before.whole.time,
@@ -165,7 +166,8 @@ fn recovered(made: &Recovery) -> String {
         missing.unwrap_or_default(),
         passed_over.unwrap_or_default(),
         super::recover::text::volumes(retained_volumes),
-        super::recover::text::awaited(awaited_nodes)
+        super::recover::text::awaited(awaited_nodes),
+        super::recover::text::unfinished_upgrade(*level),
     )
 }
 
@@ -274,6 +276,7 @@ This server is fenced and serves no requests, because its state diverged from th
                 revision: 27,
                 gap: 1_000,
                 goes_on_above: 1_027,
+                level: eventstore::MAX_SUPPORTED_VERSION,
                 earlier: None,
                 retained_volumes: Vec::new(),
                 awaited_nodes: Vec::new(),

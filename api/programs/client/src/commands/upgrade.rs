@@ -31,7 +31,7 @@ Examples:
 
 Works before, during and after an upgrade. The exit code is non-zero if no server responds.")]
     Status(Connection),
-    /// Raise the format level that --manual-upgrade holds. After this, no server can be rolled back
+    /// Raise the format level, which finishes an upgrade. After this, no server can be rolled back
     #[command(after_help = "\
 Examples:
   reckon upgrade finish

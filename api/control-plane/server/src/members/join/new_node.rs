@@ -75,8 +75,10 @@ pub(super) async fn admit(
         };
         let expectations = [&claim_key, &node_key, &Record::key(name)]
             .map(|key| stored::unchanged(view, key.clone()));
-        let mut changes = vec![stored::put(claim_key.clone(), "NodeName", &claim)];
-        changes.extend(Record::joined_from(call.address.ip()).put(view, name));
+        let changes = vec![
+            stored::put(claim_key.clone(), "NodeName", &claim),
+            Record::joined_from(call.address.ip()).put(name),
+        ];
         Ok(Some(Draft::objects(intent, expectations.into(), changes)))
     })
     .await?;

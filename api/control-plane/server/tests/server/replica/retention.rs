@@ -514,9 +514,10 @@ async fn the_log_alone_says_whether_the_defaults_are_due() {
         at: 1,
     };
     for (level, then, is_due) in [
-        (7, None, true),
-        (6, Some(Command::RaiseVersion { level: 7 }), false),
-        (7, Some(restored), false),
+        (10, None, true),
+        (7, Some(Command::RaiseVersion { level: 10 }), true),
+        (6, Some(Command::RaiseVersion { level: 10 }), false),
+        (10, Some(restored), false),
     ] {
         let (folder, hub) = (tempfile::tempdir().unwrap(), MemoryHub::default());
         let config = config(Place::first("server-1", &["server-1"], &hub), folder.path());

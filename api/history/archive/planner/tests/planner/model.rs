@@ -132,7 +132,6 @@ impl Model {
         let archived = self.value("archived").map(number);
         let proved = self.value("proved").map(point);
         let writer = Writer {
-            needs_ownership: self.value("level").is_none_or(|it| number(it) >= 8),
             archived,
             hold: self.value("hold").map(number),
             calendar: &self.calendar,

@@ -11,7 +11,7 @@ mod versions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use eventstore::{Key, Object, VERSION_HANDOVER};
+use eventstore::{Key, Object};
 use serde_json::Value;
 use types::conditions;
 use types::json::{take_from, text};
@@ -94,7 +94,6 @@ pub(super) fn plan(plan: &mut Plan, pods: Pods, open: OpenSecret) -> Read<()> {
             .chain(plan.changed(PODS))
             .map(|it| it.key.namespace.clone()),
     );
-    plan.notes.may_run_twice = end.level < VERSION_HANDOVER && !namespaces.is_empty();
     for namespace in namespaces {
         let mut kept = BTreeSet::new();
         for (key, workload) in workloads(plan, &namespace) {

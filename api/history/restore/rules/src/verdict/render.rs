@@ -18,8 +18,7 @@ use crate::reason::{
 };
 use crate::volumes::DELETE_DATA_FLAG;
 
-pub const NEEDS_LEVEL: &str =
-    "needs a Reckon cluster at format level 8 (see 'reckon upgrade status')";
+pub const NOT_ON_A_MIRROR: &str = "is not possible in a mirror's source";
 
 /// Of one result. Each repeats the request twice. The objects of the others are still listed.
 const MAX_QUESTIONS: usize = 100;
@@ -413,8 +412,8 @@ fn deletion(deletion: &Deletion) -> String {
     if !deletion.finalizers.is_empty() {
         text += &format!(" (finalizers: {})", deletion.finalizers.join(", "));
     }
-    if deletion.needs_level {
-        text += &format!("; cancelling that {NEEDS_LEVEL}");
+    if deletion.is_mirrored {
+        text += &format!("; cancelling that {NOT_ON_A_MIRROR}");
     }
     text
 }
@@ -492,7 +491,7 @@ fn remade(claim: &RemadeClaim) -> String {
 
 fn unreplaced(why: &Unreplaced) -> String {
     let cause = match why {
-        Unreplaced::NeedsLevel => return format!("replacing it {NEEDS_LEVEL}"),
+        Unreplaced::Mirrored => return format!("replacing it {NOT_ON_A_MIRROR}"),
         Unreplaced::Finalizer(name) => format!("it has the finalizer {name}"),
         Unreplaced::OwnerMissing => "its owner is missing".to_owned(),
         Unreplaced::Refused(message) => message.clone(),

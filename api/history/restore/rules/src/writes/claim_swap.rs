@@ -137,10 +137,7 @@ impl Planner<'_> {
             data,
         };
         if !inputs.sets_stamps {
-            self.note(
-                key,
-                Reason::ClaimNotReplaced(remade, Unreplaced::NeedsLevel),
-            );
+            self.note(key, Reason::ClaimNotReplaced(remade, Unreplaced::Mirrored));
         } else if !is_allowed(inputs, key) {
             self.note(key, Reason::ClaimRemade(remade));
             self.plan.notes.cures.push(Cure::Revert(key.clone()));

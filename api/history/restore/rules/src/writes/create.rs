@@ -7,7 +7,7 @@ use crate::notes::Cure;
 use crate::reason::{Exemption, Notice, Reason};
 use crate::step::Action;
 use admission::write::{Stage, Write, claims};
-use eventstore::{Key, Object, VERSION_CHOSEN_UID};
+use eventstore::{Key, Object};
 use kinds::kind::Kind;
 use past::Version;
 use past::desired::recreated;
@@ -69,12 +69,9 @@ impl Planner<'_> {
         };
         self.add_last_state(kind, past, &was, &mut object)?;
         self.order_rollout(kind, key, None, &mut object)?;
-        // Below that level the log chooses the uid, and dependents get their references one event later.
-        let uid = (self.inputs.view.level >= VERSION_CHOSEN_UID).then(|| self.new_uid(key));
-        if let Some(uid) = uid {
-            object["metadata"]["uid"] = uid.to_string().into();
-        }
-        if uid == Some(past.uid()) && was["metadata"]["generation"].is_number() {
+        let uid = self.new_uid(key);
+        object["metadata"]["uid"] = uid.to_string().into();
+        if uid == past.uid() && was["metadata"]["generation"].is_number() {
             let last = self
                 .inputs
                 .reader
@@ -89,12 +86,7 @@ impl Planner<'_> {
         let create = Write::new(kind, key.clone(), Operation::Create(object.clone()));
         match self.write(Action::Create, create) {
             Ok(()) => {
-                if let Some(step) = self
-                    .plan
-                    .steps
-                    .last_mut()
-                    .filter(|_| uid == Some(past.uid()))
-                {
+                if let Some(step) = self.plan.steps.last_mut().filter(|_| uid == past.uid()) {
                     step.set_stamps(past.uid(), past.stamps.created);
                 }
                 self.warn_of_tokens(past, uid);
@@ -105,8 +97,7 @@ impl Planner<'_> {
                 }
             }
             Err(refusal) if refusal.stage == Stage::Allocation => {
-                self.must_repeat |=
-                    uid == Some(past.uid()) && self.findings.new_uids.insert(key.clone());
+                self.must_repeat |= uid == past.uid() && self.findings.new_uids.insert(key.clone());
                 let key = key.clone();
                 return Ok(Some(ClaimConflict { key, object }));
             }

@@ -74,9 +74,9 @@ impl Planner<'_> {
     }
 
     /// For an object that exists under `uid` in place of `past`.
-    pub(super) fn warn_of_tokens(&mut self, past: &Object, uid: Option<Uuid>) {
+    pub(super) fn warn_of_tokens(&mut self, past: &Object, uid: Uuid) {
         let (key, view) = (&past.key, self.inputs.view);
-        if uid == Some(past.uid()) {
+        if uid == past.uid() {
             // Hardly any Secret has tokens. `target::revoked` covers those that are made for that.
             if binds_tokens(key) && key.resource != SECRETS {
                 self.notify(key, Notice::TokensValidAgain);

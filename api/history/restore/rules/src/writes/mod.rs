@@ -399,7 +399,7 @@ impl<'a> Planner<'a> {
         let is_own = was.is_some_and(|was| was.uid() == current.uid());
         let deletion = Deletion {
             finalizers: finalizers.map(|it| text(it).to_owned()).collect(),
-            needs_level: is_own && !self.inputs.sets_stamps && key.resource != eventstore::PODS,
+            is_mirrored: is_own && !self.inputs.sets_stamps && key.resource != eventstore::PODS,
         };
 
         self.plan.notes.cures.push(Cure::Again);

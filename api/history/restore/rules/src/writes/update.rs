@@ -80,7 +80,7 @@ impl Planner<'_> {
             return Ok(None);
         }
         if past.uid() != current.uid() && key.resource == super::identity::ACCOUNTS {
-            self.warn_of_tokens(past, Some(current.uid()));
+            self.warn_of_tokens(past, current.uid());
         }
         if current.is_terminating()
             && self

@@ -28,6 +28,7 @@ pub struct Cluster {
     pub meanwhile: Vec<String>,
     pub bounds: Bounds,
     pub caller: Administrator,
+    pub is_mirror: bool,
     random: Random,
     variables: BTreeMap<String, String>,
 }
@@ -98,11 +99,17 @@ impl Cluster {
             meanwhile: Vec::new(),
             bounds: Bounds::default(),
             caller: Administrator::default(),
+            is_mirror: false,
             random,
             variables: BTreeMap::new(),
         };
+        // The first event cannot have facts.
+        let bootstrap = Request {
+            facts: Facts::default(),
+            ..cluster.request("controller")
+        };
         cluster.history.apply(
-            &cluster.request("controller"),
+            &bootstrap,
             Intent::Bootstrap,
             Vec::new(),
             Command::Bootstrap {

@@ -2,7 +2,7 @@
 //!
 //! | Line | Meaning |
 //! |---|---|
-//! | `== TITLE` | a new cluster, at level 7 if the title begins with `Level 7` |
+//! | `== TITLE` | a new cluster, which is a mirror if the title begins with `A mirror` |
 //! | `WHO VERB KIND/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `foreground` and `orphan` (its other policies), `remove` (no grace period) or `find` (as an import does) |
 //! | `define GROUP KIND SCOPE`, `bind CLAIM VOLUME [YAML]` | a definition; a claim with a built-in or, if it is named `csi`, another volume |
 //! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
@@ -47,11 +47,8 @@ fn check(name: &str, fails_reads: bool) {
         let line = line.as_str();
         match line.strip_prefix("== ") {
             Some(title) => {
-                let new = cluster.insert(cluster::Cluster::new(if title.starts_with("Level 7") {
-                    7
-                } else {
-                    eventstore::MAX_SUPPORTED_VERSION
-                }));
+                let new = cluster.insert(cluster::Cluster::new(eventstore::MAX_SUPPORTED_VERSION));
+                new.is_mirror = title.starts_with("A mirror");
                 new.history.faults.enable(fails_reads);
             }
             None if line.is_empty() || line.starts_with('#') => {}

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use admission::write::{Refusal, Write};
 use eventstore::{
     Actor, Cause, ChangeRecord, Command, Entry, Envelope, Event, Expectation, Facts, Folded,
-    Intent, Key, Object, Position, Proposal, ProposalId, Salt, State, Time, VERSION_FACTS, View,
+    Intent, Key, Object, Position, Proposal, ProposalId, Salt, State, Time, View,
 };
 use past::{History, Read};
 use restore_rules::Caller;
@@ -44,11 +44,7 @@ impl Memory {
     ) {
         let mut state = self.state.lock().unwrap();
         let index = state.view().position.index + 1;
-        let facts = if state.view().level >= VERSION_FACTS {
-            request.facts.clone()
-        } else {
-            Facts::default()
-        };
+        let facts = request.facts.clone();
         let proposal = Proposal {
             id: ProposalId {
                 uuid: request.id,

@@ -148,7 +148,7 @@ impl Cluster {
             selector: select::Selector::new(Scope::new(&self.catalog(), &request)?, catalog, undo),
             source: None,
             unserved: Vec::new(),
-            is_mirror: false,
+            is_mirror: self.is_mirror,
         };
         Run::new(reader, &view, request, goal)
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use apiserver::registry::Registry;
 use apiserver::registry::mirror::{CLOSED_GAPS, Origin};
 use apiserver::secrets::records::State;
-use eventstore::{Time, VERSION_FACTS};
+use eventstore::Time;
 use replica::membership::stored;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
@@ -85,7 +85,7 @@ pub async fn record(registry: Registry, options: Options, ready: oneshot::Sender
         .linearizable(Instant::now() + RETRY_PAUSE)
         .await
         .is_ok_and(|view| {
-            view.level >= VERSION_FACTS
+            replica.has_reached_floor()
                 && (matches!(State::of(&view), State::On(_)) || view.count("namespaces") > 0)
         })
     {

@@ -34,16 +34,9 @@ impl Source for ApiSource<'_> {
 
     async fn end(&self) -> Result<End, ArchiveError> {
         let Status {
-            revision,
-            digest,
-            level,
-            ..
+            revision, digest, ..
         } = self.client.current_status().await.map_err(failed)?;
-        Ok(End {
-            revision,
-            digest,
-            level,
-        })
+        Ok(End { revision, digest })
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {

@@ -100,6 +100,7 @@ async fn create(
         answer["includesCa"] = json!(true);
     }
     let mut notes = text::notes(options, &restored.notes);
+    notes += &text::unfinished_upgrade(restored.level);
     if let Some(key_file) = keys.secrets.key_file {
         let copy = secret_keys::copy(&key_file, &data_dir.join("pki"))
             .context("the history was restored, but the key file was not copied")?;

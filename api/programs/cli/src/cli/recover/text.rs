@@ -1,13 +1,12 @@
 //! Describes a new cluster to the operator.
 
 use client::output::escape;
+use eventstore::MAX_SUPPORTED_VERSION;
 use recovery::new_cluster::handover::warnings::some_of;
 use recovery::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
 
 /// Objects that are named as not rolled back. Credentials are always named in full.
 const MAX_NAMED: usize = 20;
-const MAY_RUN_TWICE: &str = "\nWarning: below format level 9, a pod may start while its successor still runs on another node. Stop the newer pods \
-    of databases before you start the server.";
 const GRACE_PERIODS: &str = "\nA removed pod keeps its whole grace period if it has a claim or a StatefulSet's identity, and any other is \
     killed after 30 s at most. 'reckon status' names those that still run.";
 const HOLD_MANAGERS: &str = "\nCorrect git before you start the server, or hold them before their controllers run: Argo CD with a 'deny' sync window, and Flux \
@@ -82,12 +81,6 @@ pub fn exceptions(notes: &Notes) -> String {
         list(on_nfs, &notes.nfs_writers, usize::MAX),
         list(local, &notes.on_lost_nodes, usize::MAX),
         awaited(&notes.awaited_nodes),
-        if notes.may_run_twice {
-            MAY_RUN_TWICE
-        } else {
-            ""
-        }
-        .to_owned(),
         managers(notes),
         list(revived, &notes.credentials, usize::MAX),
         revocations(notes),
@@ -129,6 +122,17 @@ pub fn volumes(retained: &[String]) -> String {
     let heading = "These PersistentVolumes have no claim in the new cluster, or one that is being deleted, and keep their data under the \
                    reclaim policy Retain";
     line(heading, retained)
+}
+
+/// A recovery keeps the level, so that the release which wrote the data can still run the new cluster.
+pub fn unfinished_upgrade(level: u32) -> String {
+    if !(1..MAX_SUPPORTED_VERSION).contains(&level) {
+        return String::new();
+    }
+    format!(
+        "\nThe format level is {level}, so the previous release can still run this cluster. To raise it to {MAX_SUPPORTED_VERSION} once the \
+         cluster runs: reckon upgrade finish"
+    )
 }
 
 pub fn awaited(nodes: &[String]) -> String {

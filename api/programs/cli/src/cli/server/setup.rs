@@ -137,6 +137,7 @@ pub async fn config(args: Args) -> Result<Config> {
         max_walk: None,
         virtual_ip,
         manual_upgrade: tunables.manual_upgrade,
+        packs_history: !tunables.no_packing,
         manifests_dir: Some(manifests_dir),
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
         election_timeout_ms: tunables.election_timeout,

@@ -7,6 +7,7 @@ use server::config::Snapshots;
 
 use crate::address::ranges;
 use client::input::{duration, size};
+use replica::level_floor::FLOOR;
 
 /// What `reckon up` hands on to its servers.
 #[derive(clap::Args)]
@@ -66,12 +67,26 @@ pub struct TunableArgs {
     /// Do not create the default StorageClass 'local', whose volumes are directories on the nodes
     #[arg(long)]
     pub no_default_storage_class: bool,
-    /// Write nothing that the previous release cannot read until 'reckon upgrade finish', so that an upgrade can be rolled back
-    #[arg(long, env = "RECKON_MANUAL_UPGRADE", value_parser = clap::builder::FalseyValueParser::new())]
+    /// Write nothing that the previous release cannot read until 'reckon upgrade finish', so that an upgrade can be rolled back. With false
+    /// on every server, an upgrade finishes by itself
+    #[arg(
+        long,
+        env = "RECKON_MANUAL_UPGRADE",
+        value_name = "BOOL",
+        action = clap::ArgAction::Set,
+        num_args = 0..=1,
+        default_value = "true",
+        default_missing_value = "true",
+        value_parser = clap::builder::BoolishValueParser::new(),
+        hide_possible_values = true
+    )]
     pub manual_upgrade: bool,
     /// For tests: the highest format level to support
-    #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
+    #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(i64::from(FLOOR)..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
     pub max_level: Option<u32>,
+    /// For tests: do not pack, index or compress history
+    #[arg(long, hide = true)]
+    pub no_packing: bool,
     #[command(flatten)]
     pub security: super::security::SecurityArgs,
 }
@@ -123,10 +138,13 @@ impl TunableArgs {
         let no_class = self
             .no_default_storage_class
             .then_some(("--no-default-storage-class", None));
+        // Without a value if it is true, because that is the only form which 0.6 takes.
+        let manual_upgrade = (!self.manual_upgrade).then(|| "false".to_owned());
         flags
             .chain(switch)
             .chain(no_class)
-            .chain(self.manual_upgrade.then_some(("--manual-upgrade", None)))
+            .chain([("--manual-upgrade", manual_upgrade)])
+            .chain(self.no_packing.then_some(("--no-packing", None)))
             .chain(self.security.flags())
             .collect()
     }

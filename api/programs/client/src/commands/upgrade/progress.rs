@@ -165,9 +165,7 @@ impl Progress {
             return step(action, Vec::new(), message);
         }
         if order(version) < order(own_version) {
-            let message = format!(
-                "to upgrade to {own_version}, set RECKON_MANUAL_UPGRADE=true for the servers NAMES, and upgrade them one at a time"
-            );
+            let message = format!("upgrade the servers NAMES to {own_version}, one at a time");
             return step(
                 Action::UpgradeServers,
                 self.servers_where(|_| true),
@@ -226,7 +224,7 @@ impl Progress {
             )
         } else {
             format!(
-                "Format level: {level}. Without --manual-upgrade it rises to {target} once every server supports that, and then there is no way back."
+                "Format level: {level}. With --manual-upgrade=false it rises to {target} once every server supports that, and then there is no way back."
             )
         }
     }

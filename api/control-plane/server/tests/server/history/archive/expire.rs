@@ -3,7 +3,6 @@
 use super::chains::Scene;
 use super::merge::{Unstored, stopping, with_unstored_writes};
 use super::new_base::{around_a_base, base, wrong};
-use super::recovery::History;
 use super::*;
 use archive::expire::Plan;
 use archive::new_base::When;
@@ -242,27 +241,4 @@ async fn an_ancestor_and_its_descendant_expire_separately() {
         (again.before, maps(&store)),
         (made.cluster, maps(&source.store))
     );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn nothing_expires_while_an_upgrade_can_be_rolled_back() {
-    let (old, archive) = (History::new(4), Archive::in_memory());
-    let source = StoreSource {
-        store: old.store.clone(),
-        segment_bytes: SEGMENT_BYTES,
-    };
-    for level in [5, 6] {
-        old.apply(eventstore::Command::RaiseVersion { level });
-        let end = write(&archive, &source, None, |_| {}).await.unwrap();
-        archive::new_base::write(&archive, &source, &end, None, When::Now)
-            .await
-            .unwrap();
-        match Plan::new(&archive, end.cluster, 0).await {
-            Ok(plan) => assert!(level == 6 && plan.base.is_some(), "{plan:?}"),
-            Err(error) => assert!(
-                level == 5 && error.to_string().contains("needs format level 6"),
-                "{error}"
-            ),
-        }
-    }
 }

@@ -24,7 +24,7 @@ use archive::{Archive, ArchiveError, Policy, SEGMENT_BYTES, StoreSource};
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Actor, EventKind, Time};
-use eventstore_disk::backup::{Continue, Format};
+use eventstore_disk::backup::Continue;
 use eventstore_disk::{ReadError, Store, StoreConfig};
 use raft_storage::FileDirectory;
 use replica::config::{HistoryRetention, Retain};
@@ -143,7 +143,7 @@ impl Source for Moving {
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        let page = pins::base_page(self.server.replica(), Format::NEWEST, from).await;
+        let page = pins::base_page(self.server.replica(), from).await;
         let page = page.map_err(failed)?.map(|(_, page)| page.into());
         self.pages.fetch_add(1, Ordering::Relaxed);
         self.goes_on().await;
@@ -152,8 +152,7 @@ impl Source for Moving {
 
     async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
         self.goes_on().await;
-        let segment =
-            pins::segment_after(self.server.replica(), Format::NEWEST, after, SEGMENT_BYTES).await;
+        let segment = pins::segment_after(self.server.replica(), after, SEGMENT_BYTES).await;
         let segment = segment.map_err(failed)?;
         Ok(segment.map_or(Next::Nothing, |(_, file)| Next::Segment(file.into())))
     }
@@ -426,7 +425,7 @@ async fn a_follower_tells_the_leader_what_is_read() {
     let leads = |server: &&Server| server.replica().node().status().leads();
     let leader = servers.iter().find(leads).unwrap();
     let follower = servers.iter().find(|server| !leads(server)).unwrap();
-    let read = pins::segment_after(follower.replica(), Format::NEWEST, 1, SEGMENT_BYTES).await;
+    let read = pins::segment_after(follower.replica(), 1, SEGMENT_BYTES).await;
     assert!(read.unwrap().is_some());
     let floor = async |server: &Server| pins::floor(&*server.replica().pins().lock().await);
     assert_eq!(floor(leader).await, Some(1));

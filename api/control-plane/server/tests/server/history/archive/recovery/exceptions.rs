@@ -32,7 +32,8 @@ async fn check(old: &History, moment: &View, keep_workloads: bool, rows: Vec<(&s
     }
     let (new, restored) = old.recover(moment.revision, keep_workloads).await;
     let mut found = all(&new.view());
-    found.retain(|key, _| !["~lineage", "~former-nodes"].contains(&key.resource.as_str()));
+    let own_records = ["~lineage", "~former-nodes", "~node-handovers"];
+    found.retain(|key, _| !own_records.contains(&key.resource.as_str()));
     for key in found.keys().chain(wanted.keys()) {
         assert_eq!(found.get(key), wanted.get(key), "{key}");
     }

@@ -53,7 +53,7 @@ async fn only_a_former_node_registers_past_a_failed_webhook() {
         ("nodes back", Update, agent("back"), 10, false),
         ("nodes back", Delete, controller(), 0, false),
     ] {
-        let now = view.clock.plus_ms(minutes * 60_000);
+        let now = view.time().plus_ms(minutes * 60_000);
         let found = is_registration(&view, &key(object), operation, &actor, now);
         assert_eq!(
             found, expected,

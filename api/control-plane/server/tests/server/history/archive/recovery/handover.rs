@@ -26,7 +26,8 @@ fn lose_session(history: &History, node: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_node_is_awaited_only_if_it_had_a_removed_stateful_pod() {
-    let old = History::new(VERSION_HANDOVER);
+    // A backup from before the level of these records gets them too.
+    let old = History::new(VERSION_HANDOVER - 1);
     for name in ["ready", "deleted", "lost", "lost-with-database"] {
         add_node(&old, name, "True");
     }

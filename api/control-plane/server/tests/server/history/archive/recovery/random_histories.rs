@@ -3,6 +3,7 @@
 
 use super::*;
 use eventstore::{Digest, MAX_SUPPORTED_VERSION};
+use replica::level_floor::FLOOR;
 use std::collections::BTreeMap;
 
 const POLICY: &str = "persistentVolumeReclaimPolicy";
@@ -147,7 +148,7 @@ async fn a_recovery_equals_the_moment() {
                 );
             }
             assert_eq!(watched(&new, end, last), found, "seed {seed}");
-            assert_eq!(new.view().level, level, "seed {seed}");
+            assert_eq!(new.view().level, level.max(FLOOR), "seed {seed}");
             old = new;
         }
     }

@@ -3,7 +3,7 @@
 use super::*;
 use apiserver::server_write;
 use archive::recovery_key::CaKey;
-use eventstore::{Intent, MAX_SUPPORTED_VERSION, VERSION_OWNERSHIP, VERSION_RECOVERY};
+use eventstore::Intent;
 use replica::Draft;
 use replica::membership::stored;
 use security::authority::SERVERS_GROUP;
@@ -62,12 +62,6 @@ impl Cluster {
 
     async fn status_has(&self, part: &str) {
         self.scene.until_status_has(0, part).await;
-    }
-
-    async fn until_upgraded(&self) {
-        self.status_has(&format!(r#""level":{MAX_SUPPORTED_VERSION}"#))
-            .await;
-        self.settle().await;
     }
 
     fn record(&self) -> Record {
@@ -182,37 +176,24 @@ impl Cluster {
     }
 }
 
-/// `s2` holds the cluster at level 8, as a server of 0.4 does.
-fn with_old_member(place: &mut Place) {
-    if place.name == "s2" {
-        place.setup.max_level = VERSION_OWNERSHIP;
-    }
-}
-
 #[tokio::test(start_paused = true)]
-async fn backups_keep_the_key_of_a_removed_server_at_every_level() {
-    for level in [VERSION_RECOVERY, VERSION_OWNERSHIP, MAX_SUPPORTED_VERSION] {
-        let cluster = Cluster::start(|place| place.setup.max_level = level).await;
-        cluster.removal_is_refused("s3", "the CA's key").await;
-        let warnings = cluster.remove("s3", "?force=true").await;
-        assert!(warnings.contains("Keep pki/ of s3"), "{warnings}");
-        cluster.assert_recoverable(&["s1", "s2"]).await;
-        cluster
-            .status_has("only the backups have the CA's key")
-            .await;
+async fn backups_keep_the_key_of_a_removed_server() {
+    let cluster = Cluster::start(|_| {}).await;
+    cluster.removal_is_refused("s3", "the CA's key").await;
+    let warnings = cluster.remove("s3", "?force=true").await;
+    assert!(warnings.contains("Keep pki/ of s3"), "{warnings}");
+    cluster.assert_recoverable(&["s1", "s2"]).await;
+    cluster
+        .status_has("only the backups have the CA's key")
+        .await;
 
-        let new_location = Archive::in_memory();
-        cluster.scene.back_up(&new_location).await;
-        cluster.assert_whole(&new_location, &["s1", "s2"]).await;
+    let new_location = Archive::in_memory();
+    cluster.scene.back_up(&new_location).await;
+    cluster.assert_whole(&new_location, &["s1", "s2"]).await;
 
-        let stored = serde_json::to_string(&cluster.record()).unwrap();
-        for field in ["caKey", "caId"] {
-            let is_allowed = level == MAX_SUPPORTED_VERSION;
-            assert_eq!(stored.contains(field), is_allowed, "{level}: {field}");
-        }
-        for server in cluster.scene.servers {
-            server.parts.abort();
-        }
+    let stored = serde_json::to_string(&cluster.record()).unwrap();
+    for field in ["caKey", "caId"] {
+        assert!(stored.contains(field), "{field}");
     }
 }
 
@@ -300,13 +281,8 @@ async fn a_shred_takes_effect_and_costs_no_kept_key() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forced_recovery_key_loses_the_key_and_both_verdicts_say_so() {
-    let rows = [
-        (VERSION_OWNERSHIP, "the CA's key"),
-        (MAX_SUPPORTED_VERSION, "the CA's key"),
-        (MAX_SUPPORTED_VERSION, "the key of the Secrets"),
-    ];
-    for (level, key) in rows {
-        let cluster = Cluster::start(|place| place.setup.max_level = level).await;
+    for key in ["the CA's key", "the key of the Secrets"] {
+        let cluster = Cluster::start(|_| {}).await;
         if key == "the CA's key" {
             cluster.remove("s3", "?force=true").await;
         } else {
@@ -331,27 +307,6 @@ async fn a_forced_recovery_key_loses_the_key_and_both_verdicts_say_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bundle_that_an_old_member_drops_is_archived_and_recorded_again() {
-    let cluster = Cluster::start(with_old_member).await;
-    cluster.remove("s3", "?force=true").await;
-    let kept = cluster.record().bundles["(ca)"].file_name();
-    cluster
-        .rewrite_record(|record| drop(record.bundles.remove("(ca)")))
-        .await;
-    let name = format!("{}/recovery/{kept}", cluster.scene.id());
-    cluster.archive.store.delete(&name.into()).await.unwrap();
-    cluster.settle().await;
-    // Recording it now would start an endless exchange with the old member.
-    assert!(!cluster.record().bundles.contains_key("(ca)"));
-    cluster.assert_whole(&cluster.archive, &["s1", "s2"]).await;
-    cluster.new_recovery_key_is_refused("the CA's key").await;
-
-    cluster.remove("s2", "").await;
-    cluster.until_upgraded().await;
-    cluster.assert_recoverable(&["s1"]).await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_ca_that_no_server_was_given_is_no_loss() {
     let cluster = Cluster::start(|place| place.authority.1 = None).await;
     assert_eq!(cluster.record().ca_key, Some(CaKey::External));
@@ -366,9 +321,8 @@ async fn a_ca_that_no_server_was_given_is_no_loss() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_an_earlier_release_lost_counts_before_and_after_the_upgrade() {
+async fn a_key_that_an_earlier_release_lost_still_counts() {
     let cluster = Cluster::start(|place| {
-        with_old_member(place);
         place.authority.1 = None;
     })
     .await;
@@ -380,13 +334,12 @@ async fn a_key_that_an_earlier_release_lost_counts_before_and_after_the_upgrade(
         .rewrite_record(|record| drop(record.bundles.insert("s0".to_owned(), former.clone())))
         .await;
     cluster
-        .rewrite_record(|record| record.bundles.retain(|_, entry| entry.ca.is_none()))
+        .rewrite_record(|record| {
+            record.bundles.retain(|_, entry| entry.ca.is_none());
+            record.ca_key = None;
+        })
         .await;
     cluster.settle().await;
-    cluster.assert_lost("the CA's key").await;
-
-    cluster.remove("s2", "").await;
-    cluster.until_upgraded().await;
     assert_matches!(cluster.record().ca_key, Some(CaKey::Needed { .. }));
     cluster.assert_lost("the CA's key").await;
 }
