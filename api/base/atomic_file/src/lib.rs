@@ -1,7 +1,8 @@
 //! Replaces a file atomically: a reader sees the old content or the new, and the new content survives a crash once the call returns.
 //!
 //! The temporary file is beside the target and has a fixed name, so a crash leaves at most one, which the next write removes.
-//! A path must therefore have one writer at a time.
+//! Under a random name, such a copy of a key would outlast the key's rotation.
+//! A path must have one writer at a time.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
