@@ -221,7 +221,7 @@ impl Calendar {
         }
         let transitions = self.transitions(Time::default());
         let forward = Vec::from_iter(transitions.map(|(before, after)| before.end < after.start));
-        if let Some(oldest) = forward.windows(2).position(|pair| pair == [true, true]) {
+        if let Some(oldest) = forward.array_windows().position(|&[one, next]| one && next) {
             self.steps.remove(oldest);
         }
     }

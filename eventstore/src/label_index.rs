@@ -91,7 +91,7 @@ pub(crate) struct LabelIndex(OrdSet<(LabelId, Text)>);
 
 impl LabelIndex {
     pub fn update(&mut self, name: &Text, before: Option<&Object>, after: Option<&Object>) {
-        let labels = [before, after].map(|it| it.map(StoredLabels::of).unwrap_or_default());
+        let labels = [before, after].map(|it| it.map_or_default(StoredLabels::of));
         if labels[0] == labels[1] {
             return;
         }

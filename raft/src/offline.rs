@@ -157,9 +157,10 @@ impl Offline {
 
     /// The position at which [`Self::recover`] writes the new membership. Its payloads follow from the next index.
     pub fn recovery_position(&self, applied: &Applied) -> Position {
-        let before = match self.is_behind(applied) {
-            true => applied.position,
-            false => self.last,
+        let before = if self.is_behind(applied) {
+            applied.position
+        } else {
+            self.last
         };
         Position {
             term: first_after(self.term().max(before.map_or(0, |before| before.term))),

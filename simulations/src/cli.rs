@@ -129,9 +129,10 @@ fn check(
     let mut examples = Vec::new();
     for group in summary.groups.values() {
         let failure = &group.shortest;
-        examples.push(match REPRODUCIBLE {
-            true => reproduce(failure),
-            false => format!("{failure}\nthis build cannot reproduce the run from its seed"),
+        examples.push(if REPRODUCIBLE {
+            reproduce(failure)
+        } else {
+            format!("{failure}\nthis build cannot reproduce the run from its seed")
         });
     }
     Err(SeedsFailed {
@@ -185,7 +186,7 @@ fn shrink_failure(options: &Options, failure: Failure) -> String {
         }
     }
     let bug = options.bug;
-    let bug = bug.map_or_else(String::new, |bug| format!(" --planted {bug:?}"));
+    let bug = bug.map_or_default(|bug| format!(" --planted {bug:?}"));
     format!(
         "{shortest}\nto reproduce: reckon simulate --seed {} --steps {high}{bug}",
         shortest.seed

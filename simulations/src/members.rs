@@ -164,9 +164,10 @@ impl Operator {
             let task = tokio::spawn(self.requester.clone().invite(name.clone()));
             return State::Inviting { name, task };
         }
-        let removed = match self.removes_oldest {
-            true => members.first(),
-            false => self.rng.pick(&members),
+        let removed = if self.removes_oldest {
+            members.first()
+        } else {
+            self.rng.pick(&members)
         };
         let Some(index) = removed.copied() else {
             return State::Idle;

@@ -230,12 +230,13 @@ impl Mistakes {
             let members = parts.replica.node().status().members;
             members.iter().any(|member| member.peer.id == before.id)
         });
-        match is_member && has_lost_entries && !is_noticed {
-            true => Err(Violation::new(
+        if is_member && has_lost_entries && !is_noticed {
+            Err(Violation::new(
                 "a rollback is noticed",
                 format!("{name} had applied {:?}", before.applied),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

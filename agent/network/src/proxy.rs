@@ -198,8 +198,7 @@ impl Proxy {
         let ports = self
             .listeners
             .as_ref()
-            .map(|it| it.conflicts(cluster, &addresses))
-            .unwrap_or_default();
+            .map_or_default(|it| it.conflicts(cluster, &addresses));
         // The IPv4 proxy runs in every cluster.
         if self.family == Family::V4 && *self.config.ports_in_use.borrow() != ports {
             self.config.ports_in_use.send_replace(ports.clone());

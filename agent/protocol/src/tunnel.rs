@@ -24,7 +24,7 @@ pub const CHUNK_BYTES: usize = 32 << 10;
 /// Frames that wait to be sent.
 pub const FRAME_QUEUE: usize = 8;
 /// A tunnel without traffic is closed after this time (the kubelet's `streamingConnectionIdleTimeout`).
-pub const IDLE_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
+pub const IDLE_TIMEOUT: Duration = Duration::from_hours(4);
 /// How long the side that closes waits for the other to confirm. Dropping the call earlier could discard data still on its way.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a backend may go on after its client has left.

@@ -136,9 +136,10 @@ pub fn environment(
 }
 
 fn check_size(bytes: usize) -> Result<(), EnvError> {
-    match bytes <= MAX_EXEC_BYTES {
-        true => Ok(()),
-        false => Err(EnvError::TooLarge),
+    if bytes <= MAX_EXEC_BYTES {
+        Ok(())
+    } else {
+        Err(EnvError::TooLarge)
     }
 }
 

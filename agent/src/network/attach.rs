@@ -40,7 +40,7 @@ impl NodeNetwork {
             let due = Instant::now() + if outcome.is_ok() { RESYNC } else { RETRY };
 
             let planned = plan.filter(|_| self.routes.is_some());
-            let mut problems = planned.map(|plan| plan.problems).unwrap_or_default();
+            let mut problems = planned.map_or_default(|plan| plan.problems);
             let own = known
                 .as_ref()
                 .and_then(|known| known.nodes.get(&self.node_name));
@@ -85,7 +85,7 @@ impl NodeNetwork {
     /// `is_registered`: the plan comes from a server, which has this node's Node.
     async fn attach(&self, plan: Option<&Plan>, is_registered: bool) -> io::Result<()> {
         let has_ipv6 = |subnets: &[IpNet]| subnets.iter().any(|cidr| cidr.addr().is_ipv6());
-        let assigned = plan.map(|plan| plan.own.clone()).unwrap_or_default();
+        let assigned = plan.map_or_default(|plan| plan.own.clone());
         let Some(routes) = &self.routes else {
             if self.config.cluster_dns.is_empty() {
                 pods::set_loopback_address(LINK_LOCAL_DNS, true).await?;

@@ -187,9 +187,10 @@ impl Watcher {
             cluster_id: session.cluster_id.clone(),
             network_policies: self.policies.is_some(),
             // Only a whole snapshot can start a failed journal over.
-            held: match self.journal.is_open() {
-                true => version.held(&session.cluster_id),
-                false => Vec::new(),
+            held: if self.journal.is_open() {
+                version.held(&session.cluster_id)
+            } else {
+                Vec::new()
             },
         };
         let mut updates = self.dialer.watch_cluster(request).await?;

@@ -87,9 +87,10 @@ impl Admission {
             return Err(first.rejection());
         }
         state.check_placement(pod)?;
-        let victims = match shortages.is_empty() {
-            true => Vec::new(),
-            false => preemption::victims(pod, state.admitted.values(), &shortages)?,
+        let victims = if shortages.is_empty() {
+            Vec::new()
+        } else {
+            preemption::victims(pod, state.admitted.values(), &shortages)?
         };
         for victim in &victims {
             state.admitted.remove(&victim.metadata.uid);

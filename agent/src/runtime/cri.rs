@@ -29,7 +29,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Making a sandbox runs the network plugins, making a container unpacks nothing but may find a slow disk.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A pull of one image, as slow as a registry may be.
-const PULL_TIMEOUT: Duration = Duration::from_secs(900);
+const PULL_TIMEOUT: Duration = Duration::from_mins(15);
 /// Lists carry every container of the node.
 const MAX_MESSAGE_BYTES: usize = 32 << 20;
 
@@ -99,7 +99,7 @@ impl CriRuntime {
             },
             spec_hash: annotation(ANNOTATION_HASH),
             backoff_s: annotation(ANNOTATION_BACKOFF).parse().unwrap_or(0),
-            image: status.image.map(|image| image.image).unwrap_or_default(),
+            image: status.image.map_or_default(|image| image.image),
             image_id: status.image_ref,
             created_at: time(status.created_at).unwrap_or_default(),
             started_at: time(status.started_at),

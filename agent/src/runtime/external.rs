@@ -27,12 +27,11 @@ pub struct Settings {
 
 /// The socket of `unix:///run/crio/crio.sock`, or of the bare path.
 pub fn parse_endpoint(text: &str) -> Result<PathBuf, String> {
-    let path = Path::new(text.strip_prefix("unix://").unwrap_or(text));
-    match path.is_absolute() {
-        true => Ok(path.to_owned()),
-        false => {
-            Err("expected a unix socket, such as unix:///run/containerd/containerd.sock".into())
-        }
+    let path = Path::new(text.trim_prefix("unix://"));
+    if path.is_absolute() {
+        Ok(path.to_owned())
+    } else {
+        Err("expected a unix socket, such as unix:///run/containerd/containerd.sock".into())
     }
 }
 

@@ -47,7 +47,7 @@ impl Default for LogConfig {
             dir: None,
             max_file_bytes: 10 << 20,
             max_files: 5,
-            kept_for: Duration::from_secs(24 * 3_600),
+            kept_for: Duration::from_hours(24),
             kept_bytes: 1 << 30,
         }
     }
@@ -334,7 +334,7 @@ impl Line<'_> {
 
 /// `None` for what is no such line.
 fn parse(line: &[u8]) -> Option<Line<'_>> {
-    let line = line.strip_suffix(b"\n").unwrap_or(line);
+    let line = line.trim_suffix(b"\n");
     let mut fields = line.splitn(4, |byte| *byte == b' ');
     let (stamp, _stream, tags) = (fields.next()?, fields.next()?, fields.next()?);
     let text = fields.next().unwrap_or_default();

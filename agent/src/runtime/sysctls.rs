@@ -38,7 +38,7 @@ impl FromStr for SysctlPattern {
             value: String::new(),
         };
         let pattern = sysctl.dotted_name();
-        let fixed = pattern.strip_suffix('*').unwrap_or(&pattern);
+        let fixed = pattern.trim_suffix('*');
         if fixed.contains('*') {
             return Err("only the last character may be *".to_owned());
         }
@@ -65,9 +65,10 @@ pub fn refusal(sysctl: &Sysctl, spec: &PodSpec, allowed: &[SysctlPattern]) -> Op
     if !SAFE.contains(&name.as_str()) && !allowed.iter().any(|it| it.matches(&name)) {
         return Some(format!("{name:?} not allowlisted"));
     }
-    let (namespace, is_hosts) = match name.starts_with(NETWORK_PREFIX) {
-        true => ("Net", spec.host_network),
-        false => ("IPC", spec.host_ipc),
+    let (namespace, is_hosts) = if name.starts_with(NETWORK_PREFIX) {
+        ("Net", spec.host_network)
+    } else {
+        ("IPC", spec.host_ipc)
     };
     is_hosts.then(|| format!("{name:?} not allowed with host {namespace} enabled"))
 }

@@ -24,7 +24,7 @@ use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
 
 const DEFAULT_LIFETIME_S: i64 = 3_600;
-const AGE_MAX: Duration = Duration::from_secs(86_400);
+const AGE_MAX: Duration = Duration::from_hours(24);
 const JITTER_MAX: Duration = Duration::from_secs(30);
 const RETRY_FIRST: Duration = Duration::from_millis(500);
 const RETRY_LONGEST: Duration = Duration::from_secs(10);

@@ -162,7 +162,7 @@ async fn upgrade_runtime(
     let status = response.status();
     if status != StatusCode::SWITCHING_PROTOCOLS {
         let text = Limited::new(response.into_body(), REFUSAL_BYTES_MAX).collect();
-        let text = text.await.map(|text| text.to_bytes()).unwrap_or_default();
+        let text = text.await.map_or_default(|text| text.to_bytes());
         let text = String::from_utf8_lossy(&text);
         let text = format!("the runtime refused the upgrade ({status}) {}", text.trim());
         return Ok((answer(status, text), None));

@@ -25,9 +25,10 @@ fn writer(file: &str, container_limit: &str, volume_limit: &str) -> Value {
 /// A file of a cgroup below the node's, under either cgroup version.
 fn cgroup_file(cgroup: &str, controller: &str, v1: &str, v2: &str) -> Option<String> {
     let root = Names::derive(&format!("test-{}", std::process::id()), "node-1").cgroup_parent();
-    let file = match Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
-        true => format!("/sys/fs/cgroup{root}/{cgroup}/{v2}"),
-        false => format!("/sys/fs/cgroup/{controller}{root}/{cgroup}/{v1}"),
+    let file = if Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
+        format!("/sys/fs/cgroup{root}/{cgroup}/{v2}")
+    } else {
+        format!("/sys/fs/cgroup/{controller}{root}/{cgroup}/{v1}")
     };
     let text = std::fs::read_to_string(file).ok()?;
     text.split_whitespace().next().map(str::to_owned)

@@ -25,9 +25,12 @@ fn exists(cluster: &Cluster, object: &[&str]) -> bool {
 }
 
 fn wait_until_gone(cluster: &Cluster, object: &[&str]) {
-    wait::until("it to be deleted", 30, || match exists(cluster, object) {
-        true => Err(object),
-        false => Ok(()),
+    wait::until("it to be deleted", 30, || {
+        if exists(cluster, object) {
+            Err(object)
+        } else {
+            Ok(())
+        }
     });
 }
 
@@ -37,9 +40,10 @@ fn wait_for_field(cluster: &Cluster, object: &str, pointer: &str, expected: &Val
         30,
         || {
             let found = cluster.kubectl_json(&["get", object]);
-            match found.pointer(pointer).unwrap_or(&Value::Null) == expected {
-                true => Ok(()),
-                false => Err(found),
+            if found.pointer(pointer).unwrap_or(&Value::Null) == expected {
+                Ok(())
+            } else {
+                Err(found)
             }
         },
     );

@@ -64,9 +64,10 @@ fn it_is_rebuilt_from_a_snapshot() {
             .iter()
             .map(|server| cluster.api(*server).metric("reckon_raft_log_purged_index"))
             .collect();
-        match purged.iter().all(|purged| *purged > 400.0) {
-            true => Ok(()),
-            false => Err(purged),
+        if purged.iter().all(|purged| *purged > 400.0) {
+            Ok(())
+        } else {
+            Err(purged)
         }
     });
     let lags = lag();

@@ -171,7 +171,7 @@ fn check_follow(cluster: &Cluster) {
     assert!(status.success(), "{status}");
     let told = told();
     assert!(
-        told[0] > 1 && told.windows(2).all(|pair| pair[0] + 1 == pair[1]),
+        told[0] > 1 && told.array_windows().all(|&[one, next]| one + 1 == next),
         "{told:?}"
     );
 }

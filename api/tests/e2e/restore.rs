@@ -52,9 +52,10 @@ impl Watching {
     fn has_seen(&self, count: usize) -> Vec<(String, u64)> {
         wait::until("the watch to see that", 30, || {
             let seen = self.seen.lock().unwrap().clone();
-            match seen.len() >= count {
-                true => Ok(seen),
-                false => Err(seen),
+            if seen.len() >= count {
+                Ok(seen)
+            } else {
+                Err(seen)
             }
         })
     }

@@ -21,9 +21,10 @@ fn reckon_says(hosts: &Hosts, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new(reckon());
     command.env("KUBECONFIG", hosts.kubeconfig());
     let output = run(command.args(arguments), "");
-    match output.status.success() {
-        true => Ok(String::from_utf8(output.stdout).unwrap()),
-        false => Err(said_by(&output)),
+    if output.status.success() {
+        Ok(String::from_utf8(output.stdout).unwrap())
+    } else {
+        Err(said_by(&output))
     }
 }
 

@@ -47,9 +47,10 @@ fn create_pod(cluster: &Cluster, name: &str, cpu: &str, spec: &str) {
 pub fn shows(cluster: &Cluster, command: &str, rows: &[&str]) -> String {
     wait::until(&format!("'{command}' to show {rows:?}"), 30, || {
         let text = run(cluster, command);
-        match rows.iter().all(|row| has_row(&text, row)) {
-            true => Ok(text),
-            false => Err(text),
+        if rows.iter().all(|row| has_row(&text, row)) {
+            Ok(text)
+        } else {
+            Err(text)
         }
     })
 }

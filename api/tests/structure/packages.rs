@@ -138,7 +138,7 @@ const CONFINED: &[(&str, &str)] = &[
 ];
 
 fn short(name: &str) -> &str {
-    name.strip_prefix("reckon-").unwrap_or(name)
+    name.trim_prefix("reckon-")
 }
 
 fn row<'a>(table: &[(&str, &'a str)], name: &str) -> Option<Vec<&'a str>> {
@@ -179,9 +179,10 @@ fn dependencies_point_one_way() {
             .filter(|dependency| dependency["kind"].is_null())
         {
             let on = short(dependency["name"].as_str().unwrap());
-            let is_allowed = match dependency["path"].is_string() {
-                true => row(LAYERS, name).unwrap().contains(&on),
-                false => row(CONFINED, on).is_none_or(|users| users.contains(&name)),
+            let is_allowed = if dependency["path"].is_string() {
+                row(LAYERS, name).unwrap().contains(&on)
+            } else {
+                row(CONFINED, on).is_none_or(|users| users.contains(&name))
             };
             if !is_allowed {
                 wrong.push(format!("{name} must not depend on {on}"));

@@ -186,9 +186,10 @@ impl Network for TonicNetwork {
     ) -> Result<Bytes, NetworkError> {
         check_size(to, &body)?;
         let answer = async {
-            let traffic = match body.len() > BULK_BYTES {
-                true => Traffic::Bulk,
-                false => Traffic::Small,
+            let traffic = if body.len() > BULK_BYTES {
+                Traffic::Bulk
+            } else {
+                Traffic::Small
             };
             let connection = self.connection(to, traffic)?;
             if body.len() <= MULTIPLEXED_BYTES_MAX

@@ -102,9 +102,10 @@ impl RollbackGuard {
 
     pub(crate) fn may_vote_in(&self, term: u64) -> Result<(), Denied> {
         let may_have_voted = self.rollback().is_some_and(|it| term <= it.term);
-        match may_have_voted && self.missing().is_some() {
-            true => Err(Denied::RolledBack),
-            false => Ok(()),
+        if may_have_voted && self.missing().is_some() {
+            Err(Denied::RolledBack)
+        } else {
+            Ok(())
         }
     }
 

@@ -99,12 +99,12 @@ fn truncate_to_bytes(entries: &mut Vec<Entry>, bytes_max: usize) {
 
 fn check_consecutive(entries: &[Entry]) -> io::Result<()> {
     match entries
-        .windows(2)
-        .find(|pair| pair[0].log_id.index + 1 != pair[1].log_id.index)
+        .array_windows()
+        .find(|[one, next]| one.log_id.index + 1 != next.log_id.index)
     {
         None => Ok(()),
-        Some(pair) => Err(corrupt(
-            &entry_key(pair[0].log_id.index),
+        Some([one, _]) => Err(corrupt(
+            &entry_key(one.log_id.index),
             "the next entry is missing",
         )),
     }

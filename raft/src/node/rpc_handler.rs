@@ -215,9 +215,10 @@ impl RpcHandler {
         message: Message<T>,
     ) -> Result<(NodeId, T), Refusal> {
         let (sender, body) = self.identify(from, message)?;
-        match self.transport.has_diverged(sender) {
-            true => Err(Denied::Diverged.into()),
-            false => Ok((sender, body)),
+        if self.transport.has_diverged(sender) {
+            Err(Denied::Diverged.into())
+        } else {
+            Ok((sender, body))
         }
     }
 
@@ -310,9 +311,10 @@ impl RpcHandler {
         let is_witness = self.is_own_cluster(&message)
             && self.is_only_voter()
             && self.transport.proves_rollback(&message.body);
-        let (caller, theirs) = match is_witness {
-            true => (message.from.id, message.body),
-            false => self.identify(from, message)?,
+        let (caller, theirs) = if is_witness {
+            (message.from.id, message.body)
+        } else {
+            self.identify(from, message)?
         };
         let reply = self.transport.answer_exchange(caller, theirs).await;
         self.transport.peers.update(caller, |record| {

@@ -49,10 +49,7 @@ impl TermSource {
 
 /// The number of elections up to this term, which is what users see.
 pub fn term_number(term: u64) -> u64 {
-    match has_id(term) {
-        true => term >> ID_BITS,
-        false => term,
-    }
+    if has_id(term) { term >> ID_BITS } else { term }
 }
 
 pub(crate) fn has_id(term: u64) -> bool {
@@ -61,9 +58,10 @@ pub(crate) fn has_id(term: u64) -> bool {
 
 /// The lowest term of the next election. Every candidate's own next term is at least this.
 pub(crate) fn first_after(term: u64) -> u64 {
-    match has_id(term) {
-        true => (term_number(term) + 1) << ID_BITS,
-        false => term + 1,
+    if has_id(term) {
+        (term_number(term) + 1) << ID_BITS
+    } else {
+        term + 1
     }
 }
 
@@ -81,9 +79,10 @@ impl From<u64> for Term {
 
 impl fmt::Display for Term {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match has_id(self.0) {
-            true => write!(f, "{}-{:08x}", term_number(self.0), self.0 & ID_MASK),
-            false => write!(f, "{}", self.0),
+        if has_id(self.0) {
+            write!(f, "{}-{:08x}", term_number(self.0), self.0 & ID_MASK)
+        } else {
+            write!(f, "{}", self.0)
         }
     }
 }

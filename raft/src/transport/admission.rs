@@ -74,9 +74,10 @@ impl TransportShared {
         let tail_has_id = own_last.is_some_and(|it| has_id(it.term));
         let is_distinct = |entry: Position| tail_has_id || has_id(entry.term);
         let has_more = known.any(|entry| is_distinct(entry) && self.log.lacks(entry) && has(entry));
-        Ok(match has_more && self.required().is_none_or(has) {
-            true => last.max(own_last),
-            false => last,
+        Ok(if has_more && self.required().is_none_or(has) {
+            last.max(own_last)
+        } else {
+            last
         })
     }
 

@@ -107,9 +107,10 @@ impl PeerClient {
         let vote = Vote::from(vote);
         let term = vote.leader_id().term;
         let is_for_this_server = vote.leader_id().voted_for == self.transport.known_peers.me().id;
-        match is_for_this_server && own.is_none_or(|own| own.leader_id().term < term) {
-            true => Vote::new(term, self.to.id),
-            false => vote,
+        if is_for_this_server && own.is_none_or(|own| own.leader_id().term < term) {
+            Vote::new(term, self.to.id)
+        } else {
+            vote
         }
     }
 

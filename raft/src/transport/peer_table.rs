@@ -81,9 +81,10 @@ impl PeerRecord {
     /// How `own`, the committed entries of this server, relate to the peer's.
     pub(crate) fn ancestry(&self, own: &Lineage) -> Option<Ancestry> {
         let summary = self.summary.as_ref()?;
-        Some(match self.has_other_entries {
-            true => Ancestry::Diverged,
-            false => compare(own, &summary.committed),
+        Some(if self.has_other_entries {
+            Ancestry::Diverged
+        } else {
+            compare(own, &summary.committed)
         })
     }
 }

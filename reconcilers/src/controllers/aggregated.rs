@@ -65,9 +65,10 @@ fn describe(cached: &CachedObject) -> Option<String> {
 pub(super) fn affected(delta: &Delta, world: &World) -> Vec<Key> {
     let [before, after] = [&delta.before, &delta.after].map(|version| {
         let version = version.as_ref()?;
-        match delta.key.resource == API_SERVICES {
-            true => describe(version),
-            false => (delta.key == settings_key() && is_enabled(version)).then(String::new),
+        if delta.key.resource == API_SERVICES {
+            describe(version)
+        } else {
+            (delta.key == settings_key() && is_enabled(version)).then(String::new)
         }
     });
     if before == after {

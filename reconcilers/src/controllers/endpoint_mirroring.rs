@@ -76,9 +76,10 @@ fn is_mirrored(world: &World, endpoints: &CachedObject) -> bool {
 }
 
 fn mirror(world: &World, endpoints: &CachedObject, now: Time) -> Decision {
-    let source = match is_mirrored(world, endpoints) {
-        true => endpoints.object.to_value(),
-        false => Value::Null,
+    let source = if is_mirrored(world, endpoints) {
+        endpoints.object.to_value()
+    } else {
+        Value::Null
     };
     let (mut wanted, skipped) = wanted_slices(&source);
     let each =

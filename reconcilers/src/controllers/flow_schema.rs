@@ -38,9 +38,10 @@ impl Reconciler for FlowSchemas {
         let mut object = cached.object.to_value();
         let level = text(&object["spec"]["priorityLevelConfiguration"]["name"]);
         let is_missing = world.get(&Key::new(PRIORITY_LEVELS, "", level)).is_none();
-        let (reason, finding) = match is_missing {
-            true => ("NotFound", "but there is no such object"),
-            false => ("Found", "and it exists"),
+        let (reason, finding) = if is_missing {
+            ("NotFound", "but there is no such object")
+        } else {
+            ("Found", "and it exists")
         };
         let message = format!(
             "This FlowSchema references the PriorityLevelConfiguration object named {level:?} {finding}"

@@ -192,9 +192,9 @@ fn hold_or_collect(world: &World, kinds: &ServedKinds, cached: &Arc<CachedObject
         .filter(|(_, state)| **state != State::Holds)
         .map(|(owner, _)| owner)
         .collect();
-    let owner = lacking.first().map_or_else(String::new, |owner| {
-        format!("{}/{}", owner.kind, owner.name)
-    });
+    let owner = lacking
+        .first()
+        .map_or_default(|owner| format!("{}/{}", owner.kind, owner.name));
     let write = if states.contains(&State::Holds) {
         // Another owner holds it: only the references to those that are gone, or wait for it, go.
         without_owners(cached, &lacking)

@@ -162,9 +162,10 @@ fn await_sweep(cached: &CachedObject, why: Waiting, now: Time) -> Decision {
             why.to_string(),
         ),
     );
-    match conditions::set(&mut object["status"], &condition, &Value::Null, now) {
-        true => Decision::propose(write_status(cached, object)).waiting(why),
-        false => Decision::wait(why),
+    if conditions::set(&mut object["status"], &condition, &Value::Null, now) {
+        Decision::propose(write_status(cached, object)).waiting(why)
+    } else {
+        Decision::wait(why)
     }
 }
 

@@ -30,9 +30,12 @@ const MAX_EXCESS: usize = 500;
 const FINISHED: Index = Index {
     resource: resource::PODS,
     name: "finished-by-age",
-    keys: |cached| match is_finished(cached) {
-        true => vec![format!("{:016x}", cached.object.stamps.created.ms()).into()],
-        false => Vec::new(),
+    keys: |cached| {
+        if is_finished(cached) {
+            vec![format!("{:016x}", cached.object.stamps.created.ms()).into()]
+        } else {
+            Vec::new()
+        }
     },
 };
 

@@ -60,7 +60,7 @@ impl ServedKinds {
 
 /// Whether a change of a definition changes what is served.
 pub fn serving_changed(delta: &Delta, _: &World) -> bool {
-    let keys = |version: Option<&CachedObject>| version.map(established_keys).unwrap_or_default();
+    let keys = |version: Option<&CachedObject>| version.map_or_default(established_keys);
     keys(delta.before.as_deref()) != keys(delta.after.as_deref())
 }
 

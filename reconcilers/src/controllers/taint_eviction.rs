@@ -80,12 +80,13 @@ impl Reconciler for TaintEviction {
             let start = self.health_start(world, round, cached_node, added, now);
             let until = after(start).max(added.plus_ms(CONFIRM_MS));
             Some(
-                match world
+                if world
                     .readiness()
                     .evictions_paused(&cached_node.object.key.name)
                 {
-                    true => until.max(now.plus_ms(OUTAGE_RECHECK_MS)),
-                    false => until,
+                    until.max(now.plus_ms(OUTAGE_RECHECK_MS))
+                } else {
+                    until
                 },
             )
         });

@@ -136,12 +136,13 @@ pub fn on_node<'a>(
     node: &CachedObject,
 ) -> Result<Vec<Pick<'a>>, Reason> {
     let mut search = Search::new(inventory, node);
-    match search.satisfy(requests)? {
-        true => Ok(search.picks),
-        false => Err(search
+    if search.satisfy(requests)? {
+        Ok(search.picks)
+    } else {
+        Err(search
             .obstacle
             .unwrap_or("cannot allocate all claims")
-            .into()),
+            .into())
     }
 }
 

@@ -28,9 +28,12 @@ impl Budget {
 /// Builds drafts until they fill a decision.
 pub fn within(mut drafts: impl Iterator<Item = Draft>) -> impl Iterator<Item = Draft> {
     let mut budget = Budget(DECISION);
-    std::iter::from_fn(move || match budget.is_used_up() {
-        true => None,
-        false => drafts.next().filter(|draft| budget.admits(draft.weight())),
+    std::iter::from_fn(move || {
+        if budget.is_used_up() {
+            None
+        } else {
+            drafts.next().filter(|draft| budget.admits(draft.weight()))
+        }
     })
 }
 

@@ -38,9 +38,10 @@ impl Lane {
 
 /// The namespace whose share a key's decision takes. All cluster-scoped objects but Namespaces have one together.
 pub fn namespace_of(key: &Key) -> &Text {
-    match key.resource == resource::NAMESPACES {
-        true => &key.name,
-        false => &key.namespace,
+    if key.resource == resource::NAMESPACES {
+        &key.name
+    } else {
+        &key.namespace
     }
 }
 

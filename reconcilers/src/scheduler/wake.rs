@@ -148,11 +148,13 @@ fn try_pod(framework: &mut Framework, request: &Request<'_>) -> Trial {
             Outcome::Unschedulable(failed) => failed,
         },
     };
-    match drafts::is_reported(request, &failed) {
-        true => Trial::Unchanged,
+    if drafts::is_reported(request, &failed) {
+        Trial::Unchanged
+    } else if request.pod.nominated.is_some() {
         // A nomination that has become useless keeps other pods from the node.
-        false if request.pod.nominated.is_some() => Trial::Succeeds,
-        false => Trial::Outdated,
+        Trial::Succeeds
+    } else {
+        Trial::Outdated
     }
 }
 

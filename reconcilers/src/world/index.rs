@@ -56,7 +56,7 @@ impl Indexes {
     /// Records an object's new version, or its removal.
     pub(super) fn update(&mut self, key: &Key, after: Option<&CachedObject>) {
         for entries in self.0.get_mut(&*key.resource).into_iter().flatten() {
-            let index_keys = after.map(entries.index.keys).unwrap_or_default();
+            let index_keys = after.map_or_default(entries.index.keys);
             entries.replace(key, index_keys);
         }
     }

@@ -144,10 +144,7 @@ impl Node {
                 .allocatable
                 .or(json.status.capacity)
                 .unwrap_or_default(),
-            ready_reason: ready
-                .as_ref()
-                .map(|ready| ready.reason.clone())
-                .unwrap_or_default(),
+            ready_reason: ready.as_ref().map_or_default(|ready| ready.reason.clone()),
             ready: ready.map(|ready| ready.status),
         }
     }

@@ -50,9 +50,10 @@ struct Counts {
 
 impl Counts {
     fn add(&mut self, member: &Member, amount: isize) {
-        let count = match member.ready {
-            true => &mut self.ready,
-            false => &mut self.unready,
+        let count = if member.ready {
+            &mut self.ready
+        } else {
+            &mut self.unready
         };
         if member.counts {
             *count = count.saturating_add_signed(amount);

@@ -139,9 +139,10 @@ async fn scale(api: &Api, scalings: u64) -> Result<()> {
                 "template": {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "web", "image": "web"}]}},
             },
         });
-        let (method, path) = match number < DEPLOYMENTS {
-            true => (Method::POST, deployments.clone()),
-            false => (Method::PUT, format!("{deployments}/{name}")),
+        let (method, path) = if number < DEPLOYMENTS {
+            (Method::POST, deployments.clone())
+        } else {
+            (Method::PUT, format!("{deployments}/{name}"))
         };
         let body = Bytes::from(deployment.to_string());
         api.call(0, method, &path, body).await?;

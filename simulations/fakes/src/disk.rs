@@ -518,8 +518,7 @@ impl Disk for SimDisk {
         content
             .databases
             .get(&self.name)
-            .map(|database| database.statistics)
-            .unwrap_or_default()
+            .map_or_default(|database| database.statistics)
     }
 
     fn size(&self) -> Result<u64, DiskError> {

@@ -83,16 +83,14 @@ impl Worker for SimWorker {
         };
         let latency = *lock(&self.latency);
         let mut queue = lock(&self.queue);
-        match queue.is_empty() {
-            true if latency.is_zero() => {
-                drop(queue);
-                job();
-            }
-            true => {
-                queue.push_back(job);
-                tokio::spawn(run(self.latency.clone(), self.queue.clone()));
-            }
-            false => queue.push_back(job),
+        if !queue.is_empty() {
+            queue.push_back(job)
+        } else if latency.is_zero() {
+            drop(queue);
+            job();
+        } else {
+            queue.push_back(job);
+            tokio::spawn(run(self.latency.clone(), self.queue.clone()));
         }
         Ok(())
     }

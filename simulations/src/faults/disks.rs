@@ -41,9 +41,10 @@ impl Faults {
     /// Fills a random server's disk for a while.
     pub(super) fn fill_disk(&mut self, cluster: &SimCluster) {
         let server = self.random_member(cluster);
-        let fill = match self.rng.happens(500_000) {
-            true => Fill::Completely,
-            false => Fill::BelowFloor,
+        let fill = if self.rng.happens(500_000) {
+            Fill::Completely
+        } else {
+            Fill::BelowFloor
         };
         let after = Duration::from_millis(self.rng.between(2_000, 15_000));
         self.fill_disks(cluster, &[server], fill, Instant::now() + after);

@@ -34,9 +34,10 @@ impl Complete {
             }
         }
         if let Some((_, previous)) = self.events.last_key_value() {
-            let expected: Digest = match is_renewal {
-                true => previous.digest,
-                false => previous.digest.chain(&encode(&event.envelope)),
+            let expected: Digest = if is_renewal {
+                previous.digest
+            } else {
+                previous.digest.chain(&encode(&event.envelope))
             };
             if event.digest != expected {
                 let previous = previous.revision();

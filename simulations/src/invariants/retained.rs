@@ -296,12 +296,13 @@ mod tests {
         ] {
             let mut retained = Retained::new(Retain::AgeS(120));
             retained.observe_log(0);
-            let second = match is_held {
-                true => EventKind::Held {
+            let second = if is_held {
+                EventKind::Held {
                     name: "audit".into(),
                     revision: 1,
-                },
-                false => EventKind::Objects(Vec::new()),
+                }
+            } else {
+                EventKind::Objects(Vec::new())
             };
             let raised = EventKind::VersionRaised {
                 level: VERSION_RETENTION,

@@ -101,9 +101,10 @@ impl WatchRecord {
             .map(|(at, key, exists)| (*at, key, *exists))
             .collect();
         if let Some(other) = expected.symmetric_difference(&delivered).next() {
-            let problem = match expected.contains(other) {
-                true => "was not delivered",
-                false => "was delivered but is not in history",
+            let problem = if expected.contains(other) {
+                "was not delivered"
+            } else {
+                "was delivered but is not in history"
             };
             let detail = format!("in a watch from revision {from} to {upto}, {other:?} {problem}");
             return Err(Violation::new(INVARIANT, detail));

@@ -79,9 +79,10 @@ fn check_client_retry(via_leader: bool, killed: bool) {
             let name = format!("map-{round}");
             let map = json!({"metadata": {"name": name}});
             let (follower, leader) = (harness.followers()[0], harness.leader().unwrap());
-            let (first, other) = match via_leader {
-                true => (leader, follower),
-                false => (follower, leader),
+            let (first, other) = if via_leader {
+                (leader, follower)
+            } else {
+                (follower, leader)
             };
             let answer = tokio::select! {
                 biased;

@@ -62,8 +62,8 @@ impl Writers {
             .chain([Instant::now()])
             .collect();
         let gap = times
-            .windows(2)
-            .map(|pair| pair[1] - pair[0])
+            .array_windows()
+            .map(|&[start, end]| end - start)
             .max()
             .unwrap();
         println!(

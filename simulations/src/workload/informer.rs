@@ -64,9 +64,10 @@ impl Informer {
 
     fn record<T>(&self, access: impl FnOnce(&mut Received) -> T) -> T {
         let mut records = self.client_log.lock();
-        match self.selects {
-            true => access(&mut records.selected),
-            false => access(&mut records.received),
+        if self.selects {
+            access(&mut records.selected)
+        } else {
+            access(&mut records.received)
         }
     }
 

@@ -104,10 +104,12 @@ impl Policies {
 
     fn draw(&self, ranges: &Ranges) -> Value {
         let between = |(min, max)| self.rng.between(min, max);
-        let retain = match self.rng.happens(ranges.forever_ppm) {
-            true => Retain::Forever,
-            false if self.rng.happens(650_000) => Retain::AgeS(between(ranges.age_s)),
-            false => Retain::Revisions(between(ranges.revisions)),
+        let retain = if self.rng.happens(ranges.forever_ppm) {
+            Retain::Forever
+        } else if self.rng.happens(650_000) {
+            Retain::AgeS(between(ranges.age_s))
+        } else {
+            Retain::Revisions(between(ranges.revisions))
         };
         json!(retain.to_string())
     }

@@ -90,9 +90,10 @@ impl Table {
             .iter()
             .filter(|(set, _)| !known.sets.contains_key(*set))
         {
-            match present.sets.contains(set) {
-                true => line("flush set", set.clone()),
-                false => line("add set", format!("{set} {}", content.declaration)),
+            if present.sets.contains(set) {
+                line("flush set", set.clone())
+            } else {
+                line("add set", format!("{set} {}", content.declaration))
             }
             line("add element", format!("{set} {}", content.elements));
         }

@@ -89,11 +89,12 @@ impl Portmap {
             input.write_all(config.to_string().as_bytes()).await?;
         }
         let output = tokio::time::timeout(CALL_TIMEOUT, child.wait_with_output()).await??;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(io::Error::other(
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(io::Error::other(
                 String::from_utf8_lossy(&output.stdout).into_owned(),
-            )),
+            ))
         }
     }
 }

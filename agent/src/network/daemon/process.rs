@@ -130,9 +130,10 @@ impl Daemon {
         };
         let port = SocketAddr::new(address, DNS_PORT);
         let config = self.settings.dns.clone();
-        let server = match update.predecessor == update.dns {
-            true => Server::take_over(port, config).await?,
-            false => Server::bind(port, config).await?,
+        let server = if update.predecessor == update.dns {
+            Server::take_over(port, config).await?
+        } else {
+            Server::bind(port, config).await?
         };
         let retirement = server.retirement();
         let task = tokio::spawn(tasks::endless(

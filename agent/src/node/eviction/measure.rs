@@ -145,9 +145,10 @@ fn on_disk(
 ) -> (Option<u64>, BTreeMap<String, u64>) {
     let inodes = matches!(signal, Signal::NodeFsInodes | Signal::ImageFsInodes);
     let amount = |usage: DiskUsage| if inodes { usage.inodes } else { usage.bytes };
-    let files = match disks.holds_volumes(signal) {
-        true => storage::measure(pod, &context.pods_dir, &context.logs_dir),
-        false => storage::PodStorage::default(),
+    let files = if disks.holds_volumes(signal) {
+        storage::measure(pod, &context.pods_dir, &context.logs_dir)
+    } else {
+        storage::PodStorage::default()
     };
     let logs = files.logs.into_iter();
     let mut containers = BTreeMap::from_iter(logs.map(|(name, usage)| (name, amount(usage))));

@@ -65,9 +65,10 @@ impl Monitor {
         for tracked in &mut self.thresholds {
             let threshold = tracked.threshold;
             let level = levels.get(&threshold.signal).filter(|level| {
-                let reclaim = match tracked.due {
-                    true => threshold.minimum_reclaim.of(level.capacity),
-                    false => 0,
+                let reclaim = if tracked.due {
+                    threshold.minimum_reclaim.of(level.capacity)
+                } else {
+                    0
                 };
                 level.available < threshold.below.of(level.capacity).saturating_add(reclaim)
             });

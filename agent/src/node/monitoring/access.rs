@@ -49,8 +49,7 @@ impl Reviews {
         let authorization = head
             .headers
             .get(header::AUTHORIZATION)
-            .map(|it| it.as_bytes().to_vec())
-            .unwrap_or_default();
+            .map_or_default(|it| it.as_bytes().to_vec());
         if authorization.is_empty() && certificate.is_empty() {
             return unauthorized();
         }

@@ -194,9 +194,10 @@ impl Rows {
 
 fn write<T>(page: &mut Page, families: &[Family<T>], rows: &[(Labels, T)]) {
     for (name, help, figure) in families {
-        match name.ends_with("_total") {
-            true => page.counter(name, help),
-            false => page.gauge(name, help),
+        if name.ends_with("_total") {
+            page.counter(name, help)
+        } else {
+            page.gauge(name, help)
         };
         let divisor = if name.ends_with("_seconds_total") {
             1e9

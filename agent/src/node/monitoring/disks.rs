@@ -157,7 +157,7 @@ pub(super) async fn current(monitor: &Arc<Monitor>) -> Arc<Disks> {
         tracing::debug!("measuring disk usage is slow; serving the previous figures");
     }
     let latest = lock(&cache.latest).clone();
-    latest.map(|(_, disks)| disks).unwrap_or_default()
+    latest.map_or_default(|(_, disks)| disks)
 }
 
 /// What CSI drivers report, by pod uid and volume name.

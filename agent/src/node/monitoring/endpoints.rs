@@ -93,9 +93,10 @@ async fn health(monitor: &Monitor) -> Result<Answer, String> {
 
 async fn stats_summary(monitor: &Arc<Monitor>, uri: &Uri) -> Result<Answer, String> {
     let mut parameters = uri.query().unwrap_or_default().split('&');
-    let disks = match parameters.any(|parameter| parameter == "only_cpu_and_memory=true") {
-        true => None,
-        false => Some(disks::current(monitor).await),
+    let disks = if parameters.any(|parameter| parameter == "only_cpu_and_memory=true") {
+        None
+    } else {
+        Some(disks::current(monitor).await)
     };
     let stats = stats::gather(monitor).await?;
     if let Some(error) = &stats.runtime_error {

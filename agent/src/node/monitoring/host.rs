@@ -58,15 +58,11 @@ impl Host {
         let stat =
             KernelStats::from_read(file("stat").as_bytes(), procfs::current_system_info()).ok()?;
         let memory = Meminfo::from_read(file("meminfo").as_bytes()).ok()?;
-        let events = VmStat::from_read(file("vmstat").as_bytes())
-            .map(|it| it.0)
-            .unwrap_or_default();
-        let devices = InterfaceDeviceStatus::from_read(file("net/dev").as_bytes())
-            .map(|it| it.0)
-            .unwrap_or_default();
-        let routes = RouteEntries::from_read(file("net/route").as_bytes())
-            .map(|it| it.0)
-            .unwrap_or_default();
+        let events = VmStat::from_read(file("vmstat").as_bytes()).map_or_default(|it| it.0);
+        let devices =
+            InterfaceDeviceStatus::from_read(file("net/dev").as_bytes()).map_or_default(|it| it.0);
+        let routes =
+            RouteEntries::from_read(file("net/route").as_bytes()).map_or_default(|it| it.0);
         let default = routes.iter().find(|it| it.destination.is_unspecified());
         let count = |name: &str| events.get(name).map_or(0, |count| count.unsigned_abs());
         let usage_bytes = memory.mem_total.saturating_sub(memory.mem_free);

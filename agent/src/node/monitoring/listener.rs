@@ -29,7 +29,7 @@ const MAX_HEAD_BYTES: usize = 32 << 10;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// A client's certificate is verified only at the handshake.
-const CONNECTION_LIFETIME: Duration = Duration::from_secs(3_600);
+const CONNECTION_LIFETIME: Duration = Duration::from_hours(1);
 const ACCEPT_RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -398,9 +398,10 @@ impl NodeLoop {
     }
 
     fn set_health(&mut self, health: Health) {
-        let health = match self.is_shutting_down {
-            true => Err("node is shutting down".to_owned()),
-            false => health,
+        let health = if self.is_shutting_down {
+            Err("node is shutting down".to_owned())
+        } else {
+            health
         };
         let changed = {
             let mut held = self

@@ -10,7 +10,7 @@ use crate::pods::worker::NodeContext;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// An Event expires after an hour, so one that still applies is recorded again.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(30 * 60);
+const REPEAT_INTERVAL: Duration = Duration::from_mins(30);
 
 pub(super) async fn run(context: Arc<NodeContext>) {
     let Some(enforcement) = context.facts.network.enforcement() else {

@@ -106,7 +106,7 @@ async fn image_dir(context: &NodeContext, data_dir: &Path) -> PathBuf {
         tracing::warn!(%error, "failed to find the image file system; assuming that of the data directory");
         None
     });
-    let reported = reported.map(|found| found.mountpoint).unwrap_or_default();
+    let reported = reported.map_or_default(|found| found.mountpoint);
     let existing = reported
         .ancestors()
         .find(|dir| host::filesystem(dir).is_some());

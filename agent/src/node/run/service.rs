@@ -38,9 +38,10 @@ impl Choice {
     /// Fails if something is missing. Starts nothing.
     pub fn of(config: &AgentConfig) -> Result<Self, AgentError> {
         if let Some(socket) = &config.node.runtime_endpoint {
-            return match nix::unistd::geteuid().is_root() {
-                true => Ok(Self::External(socket.clone())),
-                false => Err(ContainerdError::NotRoot.into()),
+            return if nix::unistd::geteuid().is_root() {
+                Ok(Self::External(socket.clone()))
+            } else {
+                Err(ContainerdError::NotRoot.into())
             };
         }
         let installed = containerd::find_installed()?;

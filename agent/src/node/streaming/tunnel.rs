@@ -127,9 +127,10 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
         ),
         Some(Target::PodPort(port)) => {
             let sandbox = ready_sandbox(&observed, pod)?;
-            let address = match view.pod.spec.host_network {
-                true => Some(&context.host_ip),
-                false => sandbox.ips.first(),
+            let address = if view.pod.spec.host_network {
+                Some(&context.host_ip)
+            } else {
+                sandbox.ips.first()
             };
             let none = || StreamError::new(503, format!("pod {pod:?} has no IP address"));
             return connect_to("pod", address.ok_or_else(none)?, port).await;
@@ -166,9 +167,10 @@ async fn connect_to(noun: &str, address: &str, to: PodPort) -> Result<Backend, S
         let port = u16::try_from(to.port).map_err(std::io::Error::other)?;
         let stream = TcpStream::connect((address, port)).await?;
         stream.set_nodelay(true)?;
-        std::io::Result::Ok(match to.tls {
-            true => Backend::PodOverTls(Box::new(encrypted(stream, address).await?)),
-            false => Backend::Pod(stream),
+        std::io::Result::Ok(if to.tls {
+            Backend::PodOverTls(Box::new(encrypted(stream, address).await?))
+        } else {
+            Backend::Pod(stream)
         })
     };
     connecting.await.map_err(|error| {

@@ -75,7 +75,7 @@ pub(crate) fn observed(pod: &Pod, text: &str) -> Observed {
             attempt: attempt.parse().unwrap(),
             state: kind,
             user: None,
-            spec_hash: pod.container(name).map(spec_hash).unwrap_or_default(),
+            spec_hash: pod.container(name).map_or_default(spec_hash),
             backoff_s: backoff.parse().unwrap(),
             image: "i".into(),
             image_id: "sha256:i".into(),

@@ -145,7 +145,7 @@ fn url_of(target: &Target, get: &HttpGet) -> Result<url::Url, String> {
     let secure = get.scheme.eq_ignore_ascii_case("https");
     let scheme = if secure { "https" } else { "http" };
     let address = address(target, &get.host, &get.port)?;
-    let path = get.path.strip_prefix('/').unwrap_or(&get.path);
+    let path = get.path.trim_prefix('/');
     let text = format!("{scheme}://{address}/{path}");
     url::Url::parse(&text).map_err(|error| format!("parse {text:?}: {error}"))
 }

@@ -130,11 +130,12 @@ fn list(path: &Path) -> io::Result<Vec<PathBuf>> {
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     let mut file = fs::File::open(path)?.take(MAX_MANIFEST_BYTES + 1);
-    match file.read_to_end(&mut content)? as u64 > MAX_MANIFEST_BYTES {
-        true => Err(io::Error::other(format!(
+    if file.read_to_end(&mut content)? as u64 > MAX_MANIFEST_BYTES {
+        Err(io::Error::other(format!(
             "larger than {MAX_MANIFEST_BYTES} bytes"
-        ))),
-        false => Ok(content),
+        )))
+    } else {
+        Ok(content)
     }
 }
 
@@ -203,9 +204,12 @@ mod tests {
     const WEB: &str = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: c, image: 'web:1'}]}}";
 
     fn manifests(path: PathBuf) -> Manifests {
-        let validate: Validate = |pod| match pod["spec"]["containers"].is_array() {
-            true => Ok(pod),
-            false => Err("no containers".to_owned()),
+        let validate: Validate = |pod| {
+            if pod["spec"]["containers"].is_array() {
+                Ok(pod)
+            } else {
+                Err("no containers".to_owned())
+            }
         };
         Manifests::new(StaticPodsConfig { path, validate }, "n1")
     }

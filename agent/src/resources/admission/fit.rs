@@ -70,9 +70,10 @@ impl State {
         let stored = stored.and_then(|list| Resources::deserialize(list).ok());
         let stored = stored.unwrap_or_default();
         let shortages = demand(pod).0.into_iter().filter_map(|(name, requested)| {
-            let capacity = match is_extended(&name) {
-                true => *stored.0.get(&name)?,
-                false => self.allocatable.get(&name),
+            let capacity = if is_extended(&name) {
+                *stored.0.get(&name)?
+            } else {
+                self.allocatable.get(&name)
             };
             let shortage = Shortage {
                 used: used.get(&name),

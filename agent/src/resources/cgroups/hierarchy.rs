@@ -75,7 +75,7 @@ impl Hierarchy {
             // The root has no such file.
             let own = procfs::process::Process::myself().and_then(|it| it.cgroups());
             let unified = own.into_iter().flatten().find(|it| it.hierarchy == 0);
-            let path = unified.map(|it| it.pathname).unwrap_or_default();
+            let path = unified.map_or_default(|it| it.pathname);
             mount
                 .join(path.trim_start_matches('/'))
                 .join("memory.swap.max")
@@ -86,9 +86,10 @@ impl Hierarchy {
             mount: mount.to_owned(),
             v2: listed.is_some(),
             limits_swap: swap_file.exists(),
-            huge_page_sizes: match controllers.contains("hugetlb") {
-                true => huge_page_sizes,
-                false => Vec::new(),
+            huge_page_sizes: if controllers.contains("hugetlb") {
+                huge_page_sizes
+            } else {
+                Vec::new()
             },
             controllers,
         }
@@ -228,9 +229,10 @@ impl Hierarchy {
 
     /// `None` if the cgroup does not exist.
     pub(super) fn usage(&self, cgroup: &str) -> Option<CgroupUsage> {
-        let (total, inactive) = match self.v2 {
-            true => ("memory.current", "inactive_file "),
-            false => ("memory.usage_in_bytes", "total_inactive_file "),
+        let (total, inactive) = if self.v2 {
+            ("memory.current", "inactive_file ")
+        } else {
+            ("memory.usage_in_bytes", "total_inactive_file ")
         };
         let dir = self.dir("memory", cgroup);
         let total = number(&dir.join(total))?;

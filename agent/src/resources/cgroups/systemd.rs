@@ -80,9 +80,10 @@ fn properties(limits: &Limits, v2: bool) -> Properties {
         let per_second = quota.unsigned_abs().checked_mul(periods)?;
         per_second.checked_next_multiple_of(QUOTA_STEP_US)
     });
-    let (weight, memory) = match v2 {
-        true => (("CPUWeight", limits.cpu_weight()), "MemoryMax"),
-        false => (("CPUShares", limits.cpu_shares), "MemoryLimit"),
+    let (weight, memory) = if v2 {
+        (("CPUWeight", limits.cpu_weight()), "MemoryMax")
+    } else {
+        (("CPUShares", limits.cpu_shares), "MemoryLimit")
     };
     let numbers = [
         (weight.0, weight.1.unsigned_abs()),

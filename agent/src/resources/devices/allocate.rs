@@ -77,11 +77,12 @@ impl Devices {
         {
             let healthy = state.resources.get(resource).map(|it| it.healthy());
             let healthy = healthy.unwrap_or_default();
-            return match held.ids.iter().all(|id| healthy.contains(id)) {
-                true => Ok(None),
-                false => Err(format!(
+            return if held.ids.iter().all(|id| healthy.contains(id)) {
+                Ok(None)
+            } else {
+                Err(format!(
                     "previously allocated devices are no longer healthy; cannot allocate unhealthy devices {resource}"
-                )),
+                ))
             };
         }
         let candidates = state.candidates(pod_uid, resource);
@@ -107,9 +108,12 @@ impl Devices {
         let Some(candidates) = candidates.map_err(AllocationError::NotYet)? else {
             return Ok(());
         };
-        let failed = |status: tonic::Status| match is_final(&status) {
-            true => AllocationError::Failed(describe(&status)),
-            false => AllocationError::NotYet(describe(&status)),
+        let failed = |status: tonic::Status| {
+            if is_final(&status) {
+                AllocationError::Failed(describe(&status))
+            } else {
+                AllocationError::NotYet(describe(&status))
+            }
         };
         let mut client = DevicePluginClient::new(channel(&plugin.endpoint));
         let mut preferred = Vec::new();

@@ -118,9 +118,10 @@ impl State {
             for held in assignments.iter().filter(|it| it.resource == resource) {
                 for id in &held.ids {
                     free.remove(id);
-                    match uid == pod_uid && held.is_reusable {
-                        true => reusable.insert(id.clone()),
-                        false => reusable.remove(id),
+                    if uid == pod_uid && held.is_reusable {
+                        reusable.insert(id.clone())
+                    } else {
+                        reusable.remove(id)
                     };
                 }
             }

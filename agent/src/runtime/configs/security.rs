@@ -146,9 +146,10 @@ pub fn check_non_root(pod: &Pod, spec: &Container, image: &Image) -> Result<(), 
 }
 
 fn default_seccomp(node: &NodeFeatures) -> cri::SecurityProfile {
-    let kind = match node.options.seccomp_default {
-        true => ProfileType::RuntimeDefault,
-        false => ProfileType::Unconfined,
+    let kind = if node.options.seccomp_default {
+        ProfileType::RuntimeDefault
+    } else {
+        ProfileType::Unconfined
     };
     cri::SecurityProfile {
         profile_type: kind.into(),

@@ -55,7 +55,7 @@ pub fn sync(logs: &Path, kept_dir: &Path, pod: &Meta, containers: &[Container]) 
                 entry.path(),
                 pod_dir(kept_dir, &pod.namespace, &pod.name, &pod.uid),
             );
-            super::kept::keep(&from, &to.join(from.strip_prefix(&dir).unwrap_or(&from)));
+            super::kept::keep(&from, &to.join(from.trim_prefix(&dir)));
         }
     }
     let Some(links) = links_dir(logs) else {

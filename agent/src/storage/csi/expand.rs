@@ -131,9 +131,10 @@ impl Csi {
             }
             // The driver cannot expand a volume that is in use. That must not keep a new pod from starting.
             let is_starting = record.phase != Phase::Published;
-            return match status.code() == Code::FailedPrecondition && is_starting {
-                true => Ok(()),
-                false => Err(why),
+            return if status.code() == Code::FailedPrecondition && is_starting {
+                Ok(())
+            } else {
+                Err(why)
             };
         }
         let message = format!(

@@ -130,9 +130,10 @@ impl Records {
 
     pub fn set_staged(&self, record: &Record, is_staged: bool) {
         let staged = &mut self.state().staged;
-        match is_staged {
-            true => staged.insert(record.volume_name()),
-            false => staged.remove(&record.volume_name()),
+        if is_staged {
+            staged.insert(record.volume_name())
+        } else {
+            staged.remove(&record.volume_name())
         };
     }
 

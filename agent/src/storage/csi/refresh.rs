@@ -56,9 +56,10 @@ impl Csi {
             return Ok(());
         };
         let mut client = self.drivers.client(&record.driver).await?;
-        let details = match is_expansion {
-            true => self.server.details(at.pod, &volume.name).await?.into(),
-            false => self.server.recent_details(at.pod, &volume.name).await?,
+        let details = if is_expansion {
+            self.server.details(at.pod, &volume.name).await?.into()
+        } else {
+            self.server.recent_details(at.pod, &volume.name).await?
         };
         let source = Source::of(at.pod, volume, &details.volume);
         let source = source.ok_or("its PersistentVolume is gone")?;
@@ -68,12 +69,11 @@ impl Csi {
             details: &details,
             capabilities: &client.capabilities,
         };
-        match is_expansion {
-            true => {
-                self.expand(&mut client.node, at, &requests, &mut record)
-                    .await
-            }
-            false => self.publish(&mut client.node, &requests, &mut record).await,
+        if is_expansion {
+            self.expand(&mut client.node, at, &requests, &mut record)
+                .await
+        } else {
+            self.publish(&mut client.node, &requests, &mut record).await
         }
     }
 }

@@ -76,24 +76,27 @@ impl Source {
 
     pub fn target_path(&self, root: &Path, pod_uid: &str) -> PathBuf {
         let name = &self.spec_name;
-        root.join(match self.is_block {
-            true => format!("{PLUGIN_DIR}/volumeDevices/publish/{name}/{pod_uid}"),
-            false => format!("pods/{pod_uid}/volumes/kubernetes.io~csi/{name}/mount"),
+        root.join(if self.is_block {
+            format!("{PLUGIN_DIR}/volumeDevices/publish/{name}/{pod_uid}")
+        } else {
+            format!("pods/{pod_uid}/volumes/kubernetes.io~csi/{name}/mount")
         })
     }
 
     pub fn staging_path(&self, root: &Path) -> PathBuf {
         let digest = hex::encode(Sha256::digest(&self.handle));
-        root.join(PLUGIN_DIR).join(match self.is_block {
-            true => format!("volumeDevices/staging/{}", self.spec_name),
-            false => format!("{}/{digest}/globalmount", self.driver),
+        root.join(PLUGIN_DIR).join(if self.is_block {
+            format!("volumeDevices/staging/{}", self.spec_name)
+        } else {
+            format!("{}/{digest}/globalmount", self.driver)
         })
     }
 
     pub fn lifecycle_mode(&self) -> &'static str {
-        match self.is_inline {
-            true => "Ephemeral",
-            false => "Persistent",
+        if self.is_inline {
+            "Ephemeral"
+        } else {
+            "Persistent"
         }
     }
 
@@ -127,8 +130,7 @@ fn string_map(object: &Value) -> HashMap<String, String> {
 }
 
 pub(super) fn path_text(path: Option<&PathBuf>) -> String {
-    path.map(|path| path.to_string_lossy().into_owned())
-        .unwrap_or_default()
+    path.map_or_default(|path| path.to_string_lossy().into_owned())
 }
 
 /// Everything that the requests for one volume of one pod are made from.
@@ -175,9 +177,10 @@ impl Requests<'_> {
             }
         }
         let tokens = tokens.map(|tokens| (TOKENS_KEY.to_owned(), tokens));
-        match driver["serviceAccountTokenInSecrets"] == true {
-            true => secrets.extend(tokens),
-            false => context.extend(tokens),
+        if driver["serviceAccountTokenInSecrets"] == true {
+            secrets.extend(tokens)
+        } else {
+            context.extend(tokens)
         }
         Ok(NodePublishVolumeRequest {
             volume_id: self.source.handle.clone(),
@@ -212,7 +215,7 @@ impl Requests<'_> {
             mount: (!source.is_block).then(|| MountVolume {
                 fs_type: source.fs_type.clone(),
                 mount_flags: source.mount_options.clone(),
-                volume_mount_group: group.map(|it| it.to_string()).unwrap_or_default(),
+                volume_mount_group: group.map_or_default(|it| it.to_string()),
             }),
             access_mode: Some(AccessMode { mode: mode.into() }),
         }

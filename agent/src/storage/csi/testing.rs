@@ -119,9 +119,10 @@ async fn shell(script: &str, arguments: &[&Path]) -> Result<Response<Empty>, Sta
         .args(arguments)
         .output()
         .await?;
-    match output.status.success() {
-        true => Ok(Response::new(Empty {})),
-        false => Err(Status::internal(String::from_utf8_lossy(&output.stderr))),
+    if output.status.success() {
+        Ok(Response::new(Empty {}))
+    } else {
+        Err(Status::internal(String::from_utf8_lossy(&output.stderr)))
     }
 }
 

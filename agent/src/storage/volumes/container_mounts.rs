@@ -34,9 +34,10 @@ impl MountSupport {
             let mut status = json!({"name": mount.name, "mountPath": mount.mount_path});
             if mount.read_only {
                 status["readOnly"] = json!(true);
-                status["recursiveReadOnly"] = match self.is_recursive(mount) {
-                    true => json!("Enabled"),
-                    false => json!("Disabled"),
+                status["recursiveReadOnly"] = if self.is_recursive(mount) {
+                    json!("Enabled")
+                } else {
+                    json!("Disabled")
                 };
             }
             status

@@ -37,9 +37,10 @@ impl LocalVolumes {
     }
 
     pub(super) fn path(&self, id: &str) -> Result<PathBuf, VolumeError> {
-        match is_id(id) {
-            true => Ok(self.root.join(id)),
-            false => Err(VolumeError::Escapes(id.to_owned())),
+        if is_id(id) {
+            Ok(self.root.join(id))
+        } else {
+            Err(VolumeError::Escapes(id.to_owned()))
         }
     }
 

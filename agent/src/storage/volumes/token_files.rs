@@ -23,9 +23,10 @@ pub(super) fn add(
     files: &mut Files,
 ) -> Result<Option<Owners>, VolumeError> {
     let (user, mut owners) = (only_user(pod), Owners::new());
-    let mode = match user.is_some() || pod.spec.security_context.fs_group.is_some() {
-        true => 0o600,
-        false => mode(volume.projected.as_ref().and_then(|it| it.default_mode)),
+    let mode = if user.is_some() || pod.spec.security_context.fs_group.is_some() {
+        0o600
+    } else {
+        mode(volume.projected.as_ref().and_then(|it| it.default_mode))
     };
     for (path, source) in TokenSource::of(volume) {
         let what = match source {

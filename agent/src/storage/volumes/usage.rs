@@ -40,7 +40,7 @@ pub(super) fn inner_mount_points(pod: &Pod) -> BTreeMap<&str, BTreeSet<PathBuf>>
             else {
                 continue;
             };
-            let inner = path.strip_prefix(outer_path).unwrap_or(path).to_owned();
+            let inner = path.trim_prefix(outer_path).to_owned();
             // The volume's own versions have such names.
             if outer.sub_path.is_empty()
                 && outer.sub_path_expr.is_empty()

@@ -78,12 +78,13 @@ pub fn verify(checkpoint: &Checkpoint, ca_pem: &[u8]) -> Result<String, String> 
     let is_named = |scheme| SCHEMES.contains(&(checkpoint.algorithm.as_str(), scheme));
     let named = algorithms.mapping.iter().filter(|(it, _)| is_named(*it));
     let mut verifiers = named.flat_map(|(_, verifiers)| *verifiers);
-    match verifiers.any(|it| {
+    if verifiers.any(|it| {
         it.verify_signature(key, message.as_bytes(), &signature)
             .is_ok()
     }) {
-        true => Ok(signer),
-        false => Err("its signature does not match its content".to_owned()),
+        Ok(signer)
+    } else {
+        Err("its signature does not match its content".to_owned())
     }
 }
 

@@ -78,7 +78,7 @@ pub enum Error<'a> {
 /// As Go's `time.ParseDuration`: a sign is allowed, and `0` needs no unit.
 pub fn signed(text: &str, units: Units) -> Result<i64, Error<'_>> {
     let is_negative = text.starts_with('-');
-    let total = match text.strip_prefix(['-', '+']).unwrap_or(text) {
+    let total = match text.trim_prefix(['-', '+']) {
         "0" => 0,
         terms => sum(terms, units, i64::MAX as u128 + u128::from(is_negative))? as i128,
     };
@@ -117,7 +117,7 @@ fn sum(mut rest: &str, units: Units, max: u128) -> Result<u128, Error<'_>> {
     let mut total = 0_u128;
     loop {
         let whole = take(&mut rest, |c| c.is_ascii_digit());
-        rest = rest.strip_prefix('.').unwrap_or(rest);
+        rest = rest.trim_prefix('.');
         let fraction = take(&mut rest, |c| c.is_ascii_digit());
         if whole.is_empty() && fraction.is_empty() {
             return Err(Error::MissingNumber);

@@ -76,12 +76,13 @@ impl Budget {
     /// Once it has failed, it fails for any weight.
     pub fn charge(&self, weight: usize) -> Result<(), String> {
         self.used.set(self.used.get().saturating_add(weight));
-        match self.used.get() <= self.limit {
-            true => Ok(()),
-            false => Err(format!(
+        if self.used.get() <= self.limit {
+            Ok(())
+        } else {
+            Err(format!(
                 "too many values: the decoded size exceeds {} MiB",
                 self.limit >> 20
-            )),
+            ))
         }
     }
 

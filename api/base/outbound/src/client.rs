@@ -87,9 +87,12 @@ impl Client {
         let response = response.map_err(|error| describe(error.source().unwrap_or(&error)))?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, max_bytes).collect().await;
-        let body = body.map_err(|error| match error.is::<LengthLimitError>() {
-            true => format!("the answer is larger than {max_bytes} bytes"),
-            false => format!("failed to read the answer: {error}"),
+        let body = body.map_err(|error| {
+            if error.is::<LengthLimitError>() {
+                format!("the answer is larger than {max_bytes} bytes")
+            } else {
+                format!("failed to read the answer: {error}")
+            }
         })?;
         Ok(Response::from_parts(head, body.to_bytes()))
     }

@@ -38,7 +38,7 @@ pub(crate) fn exclude(directory: &Path, patterns: &[&str]) -> io::Result<()> {
         return Ok(());
     };
 
-    let inner = directory.strip_prefix(work_tree).unwrap_or(&directory);
+    let inner = directory.trim_prefix(work_tree);
     let prefix = escape(&Path::new("/").join(inner).to_string_lossy());
     let prefix = prefix.trim_end_matches('/');
     let lines = patterns.iter().map(|pattern| format!("{prefix}/{pattern}"));

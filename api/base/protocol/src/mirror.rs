@@ -69,9 +69,10 @@ impl std::fmt::Display for SourceTime {
         if let Some(second) = second.filter(|_| second == self.latest.strip_suffix(".999Z")) {
             return write!(f, "{second}Z");
         }
-        match self.earliest == self.latest {
-            true => f.write_str(&self.earliest),
-            false => write!(f, "{}..{}", self.earliest, self.latest),
+        if self.earliest == self.latest {
+            f.write_str(&self.earliest)
+        } else {
+            write!(f, "{}..{}", self.earliest, self.latest)
         }
     }
 }

@@ -36,7 +36,7 @@ pub enum Parsed {
 /// The error is a message for the user.
 pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed, String> {
     let text = text.trim();
-    if let Ok(number) = text.strip_prefix("revision ").unwrap_or(text).parse() {
+    if let Ok(number) = text.trim_prefix("revision ").parse() {
         return Ok(Parsed::Number(number));
     }
     // A record that happened at some time in a period has taken effect by its end.
@@ -98,7 +98,7 @@ fn printed_time(text: &str) -> Option<DateTime<FixedOffset>> {
 
 /// `3mo`, `3 months` or `1 year ago`, by the calendar.
 fn months_ago(text: &str) -> Option<Months> {
-    let text = text.strip_suffix(" ago").unwrap_or(text);
+    let text = text.trim_suffix(" ago");
     let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
     let count: u32 = count.parse().ok()?;
     match unit.trim_start() {
@@ -128,16 +128,16 @@ fn ago(text: &str) -> Option<TimeDelta> {
         .or(text.strip_prefix('-'))
         .unwrap_or(text);
     let words = text.split_whitespace().map(|word| {
-        let singular = word.strip_suffix('s').unwrap_or(word);
+        let singular = word.trim_suffix('s');
         let unit = UNIT_WORDS.iter().find(|(name, _)| *name == singular);
         unit.map_or(word, |(_, unit)| unit)
     });
     let words: Vec<&str> = words.collect();
     // `1 30m` must not become `130m`.
-    let joins_numbers = |pair: &[&str]| {
-        !pair[0].ends_with(char::is_alphabetic) && !pair[1].starts_with(char::is_alphabetic)
+    let joins_numbers = |[first, second]: &[&str; 2]| {
+        !first.ends_with(char::is_alphabetic) && !second.starts_with(char::is_alphabetic)
     };
-    if words.windows(2).any(joins_numbers) {
+    if words.array_windows().any(joins_numbers) {
         return None;
     }
     let nanos = duration::unsigned(&words.concat(), Units::Calendar).ok()?;

@@ -14,9 +14,10 @@ pub fn shell_quote(text: &str) -> String {
         });
         let escaped = String::from_iter(escaped);
         // dash lacks `$'…'`, but a command substitution drops final line breaks.
-        match text.ends_with('\n') {
-            true => format!("$'{escaped}'"),
-            false => format!(r#""$(printf '{escaped}')""#),
+        if text.ends_with('\n') {
+            format!("$'{escaped}'")
+        } else {
+            format!(r#""$(printf '{escaped}')""#)
         }
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))

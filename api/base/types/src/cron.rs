@@ -102,9 +102,10 @@ impl Calendar {
     pub fn includes_day(&self, month: u32, day: u32, weekday: u32) -> bool {
         let (by_date, by_weekday) = (self.days.has(day), self.weekdays.has(weekday));
         self.months.has(month)
-            && match self.days.is_wildcard || self.weekdays.is_wildcard {
-                true => by_date && by_weekday,
-                false => by_date || by_weekday,
+            && if self.days.is_wildcard || self.weekdays.is_wildcard {
+                by_date && by_weekday
+            } else {
+                by_date || by_weekday
             }
     }
 

@@ -82,9 +82,10 @@ pub fn is_complete(grace_s: i64, held: bool) -> bool {
 
 /// A pod's grace period. `may_run`: it is bound and has not finished; any other pod has nothing to wait for.
 pub fn pod_grace_s(may_run: bool, own_s: i64, asked_s: Option<i64>) -> i64 {
-    match may_run {
-        true => not_negative(asked_s.unwrap_or(own_s)),
-        false => 0,
+    if may_run {
+        not_negative(asked_s.unwrap_or(own_s))
+    } else {
+        0
     }
 }
 

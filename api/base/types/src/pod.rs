@@ -66,10 +66,7 @@ impl Pod {
             Pod::deserialize(&object)
         })?;
         pod.references = references::sent_to_agent(&object, &pod.metadata.name);
-        pod.raw_status = object
-            .get_mut("status")
-            .map(Value::take)
-            .unwrap_or_default();
+        pod.raw_status = object.get_mut("status").map_or_default(Value::take);
         Ok(pod)
     }
 

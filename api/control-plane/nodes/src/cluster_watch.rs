@@ -109,9 +109,10 @@ impl Feed {
             }
         }
         self.synced |= self.is_drained();
-        let outdated = match self.synced {
-            true => Vec::from_iter(std::mem::take(&mut self.held)),
-            false => Vec::new(),
+        let outdated = if self.synced {
+            Vec::from_iter(std::mem::take(&mut self.held))
+        } else {
+            Vec::new()
         };
         let tells_ranges = self.replica.view().level >= VERSION_RANGE_CONFLICTS;
         Ok(ClusterUpdate {

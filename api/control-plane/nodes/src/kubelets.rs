@@ -188,7 +188,7 @@ impl Kubelet {
             return Ok(body);
         }
         let body = Limited::new(body, MAX_REFUSAL_BYTES).collect().await;
-        let message = https::quote(&body.map(|it| it.to_bytes()).unwrap_or_default());
+        let message = https::quote(&body.map_or_default(|it| it.to_bytes()));
         Err(match head.status.as_u16() {
             code @ (400 | 404) => StreamError { code, message },
             _ => self.unreachable(format!("it answered {}: {message}", head.status)),

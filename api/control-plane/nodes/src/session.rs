@@ -137,9 +137,10 @@ impl Hub {
         let replica = self.replica();
         let deadline = Instant::now() + OPEN_TIMEOUT;
         // The revisions of a replaced cluster say nothing about this one.
-        let at_least = match replaces_cluster_of(&replica.view(), hello) {
-            true => 0,
-            false => hello.last_revision,
+        let at_least = if replaces_cluster_of(&replica.view(), hello) {
+            0
+        } else {
+            hello.last_revision
         };
         let view = replica.not_older_than(at_least, deadline).await;
         if view.is_err() {

@@ -126,9 +126,10 @@ impl Hub {
         let in_use = items(&stored["status"]["volumesInUse"]);
         let secrets = SECRET_FIELDS.into_iter().filter_map(|field| {
             let reference = source.get(field).filter(|it| it.is_object())?;
-            let namespace = match found.volume.is_null() {
-                true => asked.namespace.as_str(),
-                false => text(&reference["namespace"]),
+            let namespace = if found.volume.is_null() {
+                asked.namespace.as_str()
+            } else {
+                text(&reference["namespace"])
             };
             let secret = self.secret(view, node, namespace, text(&reference["name"]));
             Some((field.to_owned(), secret))

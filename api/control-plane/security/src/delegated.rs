@@ -77,16 +77,17 @@ fn decide_senders(user: &User, access: &Access) -> Decision {
     let posts = |resource| {
         access.verb == "create" && access.group == "reckon.dev" && access.resource == resource
     };
-    match user.is_in(SENDERS_GROUP) {
-        true if posts("source-audit") || posts("source-admission") => {
+    if user.is_in(SENDERS_GROUP) {
+        if posts("source-audit") || posts("source-admission") {
             Decision::Allow(String::new())
+        } else {
+            Decision::Deny(
+                "this identity can only post audit events and admission reviews".to_owned(),
+            )
         }
-        true => Decision::Deny(
-            "this identity can only post audit events and admission reviews".to_owned(),
-        ),
-        false if user.name == ANONYMOUS && posts("source-admission") => {
-            Decision::Allow(String::new())
-        }
-        false => Decision::NoOpinion(String::new()),
+    } else if user.name == ANONYMOUS && posts("source-admission") {
+        Decision::Allow(String::new())
+    } else {
+        Decision::NoOpinion(String::new())
     }
 }

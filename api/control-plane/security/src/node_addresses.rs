@@ -37,8 +37,7 @@ impl Record {
             .unwrap_or_default();
         let uid = view
             .get(&Key::new("nodes", "", node))
-            .map(|it| it.uid().to_string())
-            .unwrap_or_default();
+            .map_or_default(|it| it.uid().to_string());
         if record.uid != uid {
             (record.approved, record.uid) = (Vec::new(), uid);
         }

@@ -52,9 +52,10 @@ pub fn listen(replica: &Replica, trust: CurrentTrust) {
 pub async fn ask_all(replica: &Replica, trust: &CurrentTrust) -> Vec<Member> {
     let members = replica.node().status().members;
     let asked = members.iter().map(|member| async move {
-        let answer = match member.peer.name == replica.name() {
-            true => Answer::Report(report(trust)),
-            false => ask(replica, &member.peer).await,
+        let answer = if member.peer.name == replica.name() {
+            Answer::Report(report(trust))
+        } else {
+            ask(replica, &member.peer).await
         };
         Member {
             name: member.peer.name.clone(),

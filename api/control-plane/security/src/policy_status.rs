@@ -57,7 +57,7 @@ fn changed_since(view: &View, revision: u64) -> Vec<Key> {
 
 async fn write_status(registry: &Registry, key: &Key) -> Result<(), WriteError> {
     let mut planner = |view: &View| {
-        let mut policy = view.get(key).map(|one| one.to_value()).unwrap_or_default();
+        let mut policy = view.get(key).map_or_default(|one| one.to_value());
         let catalog = registry.catalogs().refreshed();
         let mut writes = Vec::new();
         if let Some(status) = blocking(|| checked_status(&policy, &catalog)) {

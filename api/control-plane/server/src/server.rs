@@ -33,7 +33,7 @@ use tokio::time::timeout;
 /// The stack of a thread that serves requests. Parsers recurse up to their depth limits, and an overflow aborts the process.
 pub const STACK_BYTES: usize = 8 << 20;
 /// How often the log tells of a certificate that ends soon.
-const CERTIFICATE_WARNING_EVERY: Duration = Duration::from_secs(86_400);
+const CERTIFICATE_WARNING_EVERY: Duration = Duration::from_hours(24);
 /// How long a stop waits for leadership to move and the fold to be flushed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -129,12 +129,13 @@ impl HttpsWebhookClient {
                 .extend(authorization.map(|value| (header::AUTHORIZATION, value)));
             let response = self.client_of(peer).send(request, max_answer_bytes).await?;
             let (status, body) = (response.status(), response.into_body());
-            match status.is_success() {
-                true => Ok(body),
-                false => Err(format!(
+            if status.is_success() {
+                Ok(body)
+            } else {
+                Err(format!(
                     "the webhook answered {status}: {}",
                     https::quote(&body)
-                )),
+                ))
             }
         };
         let answer = posting.await;
@@ -162,9 +163,10 @@ impl WebhookClient for HttpsWebhookClient {
         is_mutating: bool,
     ) -> Result<Bytes, String> {
         let query = format!("?timeout={}s", timeout.as_secs());
-        let users = match is_mutating {
-            true => &self.admission.mutating_webhooks,
-            false => &self.admission.validating_webhooks,
+        let users = if is_mutating {
+            &self.admission.mutating_webhooks
+        } else {
+            &self.admission.validating_webhooks
         };
         self.call(config, Some(users), &query, body, max_answer_bytes)
             .await

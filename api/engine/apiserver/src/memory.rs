@@ -65,13 +65,13 @@ impl RequestMemory {
     pub fn count_response(&self, body: &mut Bytes, may_refuse: bool) -> Result<(), StatusError> {
         // Stored objects and cached documents are in memory anyway.
         if body.is_unique() {
-            let share = match may_refuse {
-                true => self
-                    .server
+            let share = if may_refuse {
+                self.server
                     .bodies
                     .try_take(&self.holder, body.len())
-                    .ok_or_else(exhausted)?,
-                false => self.server.bodies.force(&self.holder, body.len()),
+                    .ok_or_else(exhausted)?
+            } else {
+                self.server.bodies.force(&self.holder, body.len())
             };
             *body = counted(std::mem::take(body), share);
         }
@@ -94,9 +94,10 @@ impl RequestMemory {
     pub fn hold(&self, weight: usize) -> Result<(), StatusError> {
         let mut share = self.decoded.lock().unwrap_or_else(PoisonError::into_inner);
         let empty = || self.server.decoded.empty_share(&self.holder);
-        match weight <= LIGHT_WEIGHT || share.get_or_insert_with(empty).try_grow_to(weight) {
-            true => Ok(()),
-            false => Err(exhausted()),
+        if weight <= LIGHT_WEIGHT || share.get_or_insert_with(empty).try_grow_to(weight) {
+            Ok(())
+        } else {
+            Err(exhausted())
         }
     }
 }

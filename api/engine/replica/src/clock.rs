@@ -41,10 +41,11 @@ impl Replica {
         let view = self.view();
         let clock = self.clock_after(&view);
         let now = clock.plus_ms(view.settings.calendar.offset_ms());
-        match self.node().has_leader_clock() {
-            true => now,
+        if self.node().has_leader_clock() {
+            now
+        } else {
             // The step over a long stop is still to come, and a token that expired during it must not be accepted.
-            false => now.max(Time::from_ms(self.seams().clock.wall_ms() as i64)),
+            now.max(Time::from_ms(self.seams().clock.wall_ms() as i64))
         }
     }
 

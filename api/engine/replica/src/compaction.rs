@@ -46,9 +46,10 @@ pub async fn run(replica: Replica) {
         };
         let needs_precision = state.size().is_none() || max_bytes.is_some_and(is_near);
         if is_pass || needs_precision {
-            let measured = match needs_precision {
-                true => meter::measure(&replica).await,
-                false => meter::measure_roughly(&replica).await,
+            let measured = if needs_precision {
+                meter::measure(&replica).await
+            } else {
+                meter::measure_roughly(&replica).await
             };
             match measured {
                 Ok(_) | Err(ReadError::Compacted { .. }) => {}

@@ -80,9 +80,10 @@ impl Health {
 /// The leader's name and fault. None also if no leader answers.
 pub async fn leader_fault(replica: &Replica) -> Option<(String, Fault)> {
     let (_, leader) = replica.node().term_and_leader()?;
-    let fault = match leader.id == replica.node().id() {
-        true => replica.controllers().fault(),
-        false => ask(replica, &leader).await?,
+    let fault = if leader.id == replica.node().id() {
+        replica.controllers().fault()
+    } else {
+        ask(replica, &leader).await?
     };
     Some((leader.name, fault?))
 }

@@ -43,9 +43,10 @@ impl Watch {
             .filter(|it| it.voter && is_with_us(it.peer.id));
         let has_majority = is_confirmed || 2 * with_us.count() > voters;
         let is_undecided = !diverged.is_empty() && !has_majority && replica.fenced().is_none();
-        self.undecided_rounds = match is_undecided {
-            true => self.undecided_rounds.saturating_add(1),
-            false => 0,
+        self.undecided_rounds = if is_undecided {
+            self.undecided_rounds.saturating_add(1)
+        } else {
+            0
         };
         self.rounds_since_start = self.rounds_since_start.saturating_add(1);
         let are_reports_fresh = self.rounds_since_start >= FIRST_ROUND_WITH_FRESH_REPORTS;

@@ -29,9 +29,10 @@ impl Watch {
         }
         let voters = Vec::from_iter(peers.iter().filter(|it| it.member.voter));
         let cut_off = cut_off_majority(node.id(), &voters);
-        self.cut_off_rounds = match cut_off.is_empty() {
-            true => 0,
-            false => self.cut_off_rounds + 1,
+        self.cut_off_rounds = if cut_off.is_empty() {
+            0
+        } else {
+            self.cut_off_rounds + 1
         };
         if self.cut_off_rounds >= CUT_OFF_ROUNDS {
             self.cut_off_rounds = 0;
@@ -56,9 +57,10 @@ impl Watch {
 fn cut_off_majority<'a>(leader: NodeId, voters: &[&'a PeerView]) -> Vec<&'a PeerView> {
     let is_cut_off = |it: &&PeerView| it.unreached.iter().any(|ids| ids.contains(&leader));
     let cut_off = Vec::from_iter(voters.iter().copied().filter(is_cut_off));
-    match 2 * cut_off.len() > voters.len() + 1 {
-        true => cut_off,
-        false => Vec::new(),
+    if 2 * cut_off.len() > voters.len() + 1 {
+        cut_off
+    } else {
+        Vec::new()
     }
 }
 

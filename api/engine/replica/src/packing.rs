@@ -48,9 +48,10 @@ impl WriteRate {
         if now - began >= BURST_WINDOW {
             let per_s = revision.saturating_sub(first) as f64 / (now - began).as_secs_f64();
             self.is_high = per_s > BURST_REVISIONS_PER_S;
-            self.used = match self.is_high {
-                true => BURST_MAX.min(self.used + (now - began)),
-                false => self.used.saturating_sub(now - began),
+            self.used = if self.is_high {
+                BURST_MAX.min(self.used + (now - began))
+            } else {
+                self.used.saturating_sub(now - began)
             };
             self.window = (now, revision);
         }
@@ -70,9 +71,10 @@ pub async fn run(replica: Replica) {
     let mut rate = WriteRate::new(Instant::now(), replica.view().revision);
     loop {
         let began = Instant::now();
-        let (changes, pause_min) = match rate.is_burst(began, replica.view().revision) {
-            true => (BURST_STEP_CHANGES, BURST_PAUSE_MIN),
-            false => (STEP_CHANGES, PAUSE_MIN),
+        let (changes, pause_min) = if rate.is_burst(began, replica.view().revision) {
+            (BURST_STEP_CHANGES, BURST_PAUSE_MIN)
+        } else {
+            (STEP_CHANGES, PAUSE_MIN)
         };
         // Packing writes before anything is freed, and would take the space that pruning needs.
         let usage = replica.disk_monitor().own();

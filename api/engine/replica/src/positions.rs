@@ -15,9 +15,10 @@ pub(crate) fn revision_before(store: &Store, index: u64) -> Option<u64> {
     let mut high = store.view().revision;
     while low < high {
         let middle = high - (high - low) / 2;
-        match is_before(middle)? {
-            true => low = middle,
-            false => high = middle - 1,
+        if is_before(middle)? {
+            low = middle;
+        } else {
+            high = middle - 1;
         }
     }
     Some(low)

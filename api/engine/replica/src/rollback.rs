@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::Replica;
 
 /// How long the status names a rollback that has been made good.
-const WARNING_LIFETIME: Duration = Duration::from_secs(3_600);
+const WARNING_LIFETIME: Duration = Duration::from_hours(1);
 
 impl Replica {
     /// Why this server serves no reads or writes: it is fenced, or has not caught up after a rollback.

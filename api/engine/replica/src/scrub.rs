@@ -25,7 +25,7 @@ const STEP_PAUSE_FACTOR: u32 = 3;
 /// The pause between passes is this multiple of a pass's duration at the full rate, within these bounds.
 const PASS_PAUSE_FACTOR: u32 = 100;
 const PASS_PAUSE_MIN: Duration = Duration::from_secs(10);
-const PASS_PAUSE_MAX: Duration = Duration::from_secs(24 * 3_600);
+const PASS_PAUSE_MAX: Duration = Duration::from_hours(24);
 const RETRY: Duration = Duration::from_secs(2);
 /// So many I/O errors in a row count as damage, because that is how a bad sector appears.
 const IO_ERRORS_MAX: u32 = 5;

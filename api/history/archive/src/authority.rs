@@ -64,11 +64,12 @@ pub async fn save(
     let name = folder(archive, cluster).join(format!("{number:06}"));
     let sealed = seal(authority, passphrase)
         .ok_or_else(|| ArchiveError::Refused("failed to encrypt the CA".to_owned()))?;
-    match archive.put_new(&name, sealed.into()).await? {
-        true => Ok(()),
-        false => Err(ArchiveError::Refused(format!(
+    if archive.put_new(&name, sealed.into()).await? {
+        Ok(())
+    } else {
+        Err(ArchiveError::Refused(format!(
             "another backup wrote {name} at the same time; run the command again"
-        ))),
+        )))
     }
 }
 

@@ -173,7 +173,7 @@ impl Chain {
     /// From when on those resources are whole, in a load that ends at revision `last`.
     pub fn omissions(&self, last: u64) -> Omissions {
         let base = self.base.as_ref();
-        let mut omissions = base.map(|base| base.omissions.clone()).unwrap_or_default();
+        let mut omissions = base.map_or_default(|base| base.omissions.clone());
         for (_, head) in self.segments.iter().filter(|(_, head)| head.first <= last) {
             omissions.add(&head.omissions);
         }

@@ -106,9 +106,10 @@ impl Chains {
         // Read after the list, so that it explains every file that an expiry has deleted.
         let expired = expired::revision(archive, cluster).await?;
         let files = listed.files().count();
-        let mut contents = match since > expired {
-            true => listed.since(since),
-            false => Arc::unwrap_or_clone(listed),
+        let mut contents = if since > expired {
+            listed.since(since)
+        } else {
+            Arc::unwrap_or_clone(listed)
         };
         let omits_earlier_files = contents.files().count() < files;
         if contents == Contents::default() {

@@ -68,11 +68,12 @@ pub(super) fn open(
             let builder = known.fold(<$builder>::new(), |it, (key, value)| {
                 it.with_config(key, value)
             });
-            match has(&["aws_timeout", "azure_timeout", "google_timeout"]) {
-                true => builder.with_url(url.as_str()),
-                false => builder
+            if has(&["aws_timeout", "azure_timeout", "google_timeout"]) {
+                builder.with_url(url.as_str())
+            } else {
+                builder
                     .with_url(url.as_str())
-                    .with_http_connector(Connector),
+                    .with_http_connector(Connector)
             }
         }};
     }

@@ -34,12 +34,11 @@ pub enum ArchiveError {
 fn without_credentials(error: &object_store::Error) -> &'static str {
     // Wherever AWS_METADATA_ENDPOINT leads.
     const MACHINES: &str = "/latest/api/token";
-    match error.to_string().contains(MACHINES) {
-        true => {
-            ". No credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION, or AWS_ENDPOINT for a \
+    if error.to_string().contains(MACHINES) {
+        ". No credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION, or AWS_ENDPOINT for a \
              self-hosted store), or install the AWS CLI and set AWS_PROFILE"
-        }
-        false => "",
+    } else {
+        ""
     }
 }
 

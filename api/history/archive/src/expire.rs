@@ -143,8 +143,9 @@ fn check_end(chains: &Chains) -> Result<(), ArchiveError> {
 fn state(chains: &Chains, base: &BaseFiles) -> BaseState {
     let is_subset = |chain: &Chain| base.without.is_subset(&chain.without());
     let is_marked = base.revision() == chains.expired;
-    match is_marked || base.without.is_empty() || chains.leading_to(base).is_none_or(is_subset) {
-        true => BaseState::Listed,
-        false => BaseState::Unsuitable,
+    if is_marked || base.without.is_empty() || chains.leading_to(base).is_none_or(is_subset) {
+        BaseState::Listed
+    } else {
+        BaseState::Unsuitable
     }
 }

@@ -63,13 +63,14 @@ impl Saved {
     async fn read_back(&self, archive: &Archive, cluster: Uuid) -> Result<(), ArchiveError> {
         let copies = load(archive, cluster).await?;
         let mut headers = copies.iter().flat_map(|copy| KeyringHeader::read(copy));
-        match headers.any(|header| header.revision >= self.revision) {
-            true => Ok(()),
-            false => Err(ArchiveError::Refused(format!(
+        if headers.any(|header| header.revision >= self.revision) {
+            Ok(())
+        } else {
+            Err(ArchiveError::Refused(format!(
                 "{}: the keyring of revision {} was written, but cannot be read back; the older copies were kept",
                 folder(archive, cluster),
                 self.revision
-            ))),
+            )))
         }
     }
 

@@ -17,9 +17,10 @@ pub async fn revision_at(
         Moment::Time(time) if time > newest.latest => Moment::End,
         moment => moment,
     };
-    let chains = match newest.holding(moment).is_ok() {
-        true => newest,
-        false => Chains::from_latest_base(archive, cluster, moment).await?,
+    let chains = if newest.holding(moment).is_ok() {
+        newest
+    } else {
+        Chains::from_latest_base(archive, cluster, moment).await?
     };
     chains.holding(moment)?.revision_at(archive, moment).await
 }

@@ -168,9 +168,10 @@ impl Merger<'_> {
             let head = self.read(*name).await?.map(|part| part.head);
             let is_contained =
                 head.is_some_and(|it| digests.contains(&it.before) && digests.contains(&it.digest));
-            match is_contained {
-                true => step.mark(&[*name], SegmentState::Replaced),
-                false => step.mark(&[*name], SegmentState::Stray),
+            if is_contained {
+                step.mark(&[*name], SegmentState::Replaced)
+            } else {
+                step.mark(&[*name], SegmentState::Stray)
             }
         }
         Ok(())

@@ -33,9 +33,10 @@ pub(crate) async fn write_at(
     end: &Written,
     limit: u64,
 ) -> Result<Option<Written>, ArchiveError> {
-    let place = match limit == end.revision {
-        true => Some((end.revision, end.digest)),
-        false => end_of_event(archive, &archive.contents(end.cluster).await?, limit).await?,
+    let place = if limit == end.revision {
+        Some((end.revision, end.digest))
+    } else {
+        end_of_event(archive, &archive.contents(end.cluster).await?, limit).await?
     };
     let Some((revision, digest)) = place else {
         return Ok(None);

@@ -54,14 +54,15 @@ impl Opener {
     pub fn creating_if(url: &str, is_new: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         let (url, was_there) = (url.to_owned(), AtomicBool::new(false));
         Self::of(move || {
-            let opened = match was_there.load(Ordering::Relaxed) || !is_new() {
-                true => Archive::open(&url).map_err(|error| match error {
+            let opened = if was_there.load(Ordering::Relaxed) || !is_new() {
+                Archive::open(&url).map_err(|error| match error {
                     ArchiveError::Url { why, .. } => {
                         unmounted(&url, &format!("no longer exists: {why}"))
                     }
                     other => other,
-                }),
-                false => Archive::begin(&url),
+                })
+            } else {
+                Archive::begin(&url)
             };
             if opened.is_ok() {
                 was_there.store(true, Ordering::Relaxed);
@@ -94,9 +95,10 @@ impl Opener {
     }
 
     pub async fn archive(&self) -> Opened {
-        match self.may_block {
-            true => self.within(OPEN_TIMEOUT).await,
-            false => (self.open)(),
+        if self.may_block {
+            self.within(OPEN_TIMEOUT).await
+        } else {
+            (self.open)()
         }
     }
 

@@ -42,9 +42,10 @@ impl Profile {
             .args(["configure", "export-credentials", "--format", "process"])
             .kill_on_drop(true);
         let output = timeout(TIMEOUT, command.output()).await??;
-        match output.status.success() {
-            true => Ok(serde_json::from_slice(&output.stdout)?),
-            false => Err(String::from_utf8_lossy(&output.stderr).trim().into()),
+        if output.status.success() {
+            Ok(serde_json::from_slice(&output.stdout)?)
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).trim().into())
         }
     }
 }

@@ -34,9 +34,10 @@ pub(super) async fn are_sound(
     files: Vec<StoredFile>,
 ) -> Result<bool, ArchiveError> {
     let reads = files.into_iter().map(|file| async move {
-        let read = match file.is_page() {
-            true => read_page(archive, &file).await.map(drop),
-            false => read_segment(archive, &file).await.map(drop),
+        let read = if file.is_page() {
+            read_page(archive, &file).await.map(drop)
+        } else {
+            read_segment(archive, &file).await.map(drop)
         };
         match read {
             Err(error) if error.is_not_found() || matches!(error, ArchiveError::File { .. }) => {

@@ -175,9 +175,10 @@ impl Recoverability {
         }
         let proof = archive.proof()?;
         // A recovery takes the keys that the proved history names.
-        match opened.iter().any(|it| it.after < proof.revision) {
-            true => Ok(proof),
-            false => Err("the newest recovery bundle has not been read back yet".to_owned()),
+        if opened.iter().any(|it| it.after < proof.revision) {
+            Ok(proof)
+        } else {
+            Err("the newest recovery bundle has not been read back yet".to_owned())
         }
     }
 }

@@ -29,9 +29,10 @@ pub(super) struct ReplicaSource {
 
 impl ReplicaSource {
     async fn pin(&self, revision: u64, reads: pins::Reads) {
-        match self.is_archiver {
-            true => self.replica.pins().move_archiver(revision, reads).await,
-            false => pins::pin(&self.replica, revision).await,
+        if self.is_archiver {
+            self.replica.pins().move_archiver(revision, reads).await
+        } else {
+            pins::pin(&self.replica, revision).await
         }
     }
 

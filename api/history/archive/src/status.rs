@@ -216,10 +216,11 @@ pub fn status(replica: &Replica, shared: &SharedStatus) -> Option<ArchiveStatus>
     let shared = lock(shared).clone()?;
     // Where another leads and archives, that one says how late it is.
     let tells = shared.error.is_some() || replica.node().status().leads();
-    let lag_s = match tells && !shared.is_first_scan() {
+    let lag_s = if tells && !shared.is_first_scan() {
         // What nobody has told of is not taken for archived.
-        true => lag_s(replica, shared.revision.unwrap_or(0)),
-        false => 0,
+        lag_s(replica, shared.revision.unwrap_or(0))
+    } else {
+        0
     };
     Some(ArchiveStatus { lag_s, ..shared })
 }

@@ -147,11 +147,14 @@ pub async fn write(
             Next::Nothing if was_first => {}
             Next::Nothing => break,
             Next::Pruned => writer.base().await?,
-            Next::Segment(file) => match writer.last_file_exists().await? {
-                true => writer.segment(file).await?,
-                // Somebody has emptied it, or mounted another disk there.
-                false => writer.scan().await?,
-            },
+            Next::Segment(file) => {
+                if writer.last_file_exists().await? {
+                    writer.segment(file).await?
+                } else {
+                    // Somebody has emptied it, or mounted another disk there.
+                    writer.scan().await?
+                }
+            }
         }
         writer.join().await?;
         on_progress(&writer.written);
@@ -399,9 +402,10 @@ impl<'a> Writer<'a> {
             let says = format!("revision {} of cluster {}", there.first, there.cluster);
             return Err(file_error(&file)(FileError::HeaderMismatch(says)));
         }
-        match there.before == new.before {
-            true => Ok(there),
-            false => Err(foreign_file(name)),
+        if there.before == new.before {
+            Ok(there)
+        } else {
+            Err(foreign_file(name))
         }
     }
 }

@@ -118,11 +118,12 @@ pub async fn moment_or_now(call: &RequestContext, text: &str) -> Result<Moment, 
 /// The revision at the start of a range. A time before the cluster's first event gives 0.
 pub async fn start_of_range(call: &RequestContext, text: &str) -> Result<u64, StatusError> {
     let is_before_all = |time| matches!(call.replica().store().revision_at(time), Ok(None));
-    match eventstore::Time::parse(text).is_some_and(is_before_all) {
-        true => Ok(0),
-        false => Ok(Moment::named(call.replica(), text, call.deadline)
+    if eventstore::Time::parse(text).is_some_and(is_before_all) {
+        Ok(0)
+    } else {
+        Ok(Moment::named(call.replica(), text, call.deadline)
             .await?
-            .revision()),
+            .revision())
     }
 }
 

@@ -112,14 +112,14 @@ impl<'a> Tree<'a> {
         let parent = self.holding(event.cause.revision);
         if let Some(parent) = parent.or_else(|| self.holding(event.cause.round)) {
             let (parent, child) = (self.nodes[parent].shown_as, self.nodes.len());
-            let node = match self.viewer.sees_event(event) {
-                false => Node::new(event, parent, None),
-                true if self.room == 0 => return false,
-                true => {
-                    self.room -= 1;
-                    self.nodes[parent].children.push(child);
-                    Node::new(event, child, Some(item(self.viewer, event)))
-                }
+            let node = if !self.viewer.sees_event(event) {
+                Node::new(event, parent, None)
+            } else if self.room == 0 {
+                return false;
+            } else {
+                self.room -= 1;
+                self.nodes[parent].children.push(child);
+                Node::new(event, child, Some(item(self.viewer, event)))
             };
             self.nodes.push(node);
         }

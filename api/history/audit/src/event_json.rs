@@ -190,9 +190,10 @@ pub(super) fn actor(actor: &Actor) -> protocol::Actor {
                 Certainty::Inferred => protocol::AuthorCertainty::Inferred,
                 Certainty::Unknown => protocol::AuthorCertainty::Unknown,
             }),
-            ..match author.is_component {
-                true => named(ActorKind::Reconciler, actor.name()),
-                false => self::actor(&actor.as_local()),
+            ..if author.is_component {
+                named(ActorKind::Reconciler, actor.name())
+            } else {
+                self::actor(&actor.as_local())
             }
         },
     }

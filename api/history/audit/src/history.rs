@@ -298,17 +298,16 @@ async fn outcome(call: &RequestContext, viewer: &Viewer, id: &str) -> Result<Rep
 fn cluster_name(view: &eventstore::View) -> String {
     let system = view
         .get(&Key::namespace_object("kube-system"))
-        .map(|it| it.to_value())
-        .unwrap_or_default();
+        .map_or_default(|it| it.to_value());
     let id = format!("cluster {:08x}", view.cluster.as_fields().0);
     let name = system["metadata"]["annotations"]["reckon.dev/cluster-name"]
         .as_str()
         .unwrap_or(&id);
-    match apiserver::registry::outbound::is_disabled(view) {
-        true => format!("{name} (fork)"),
-        false if apiserver::registry::mirror::Origin::of(view).is_some() => {
-            format!("{name} (mirror)")
-        }
-        false => name.to_owned(),
+    if apiserver::registry::outbound::is_disabled(view) {
+        format!("{name} (fork)")
+    } else if apiserver::registry::mirror::Origin::of(view).is_some() {
+        format!("{name} (mirror)")
+    } else {
+        name.to_owned()
     }
 }

@@ -38,9 +38,10 @@ pub async fn with_custom_kinds(
     let mut named = words.into_iter().filter_map(|word| find(&all, word));
     let knows_all = named.all(|kind| is_known(call, viewer, kind));
     let mut call = call.with(call.request());
-    call.catalog = match knows_all {
-        true => all,
-        false => call.api.catalogs().current(),
+    call.catalog = if knows_all {
+        all
+    } else {
+        call.api.catalogs().current()
     };
     Ok(Some(call))
 }

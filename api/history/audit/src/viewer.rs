@@ -196,9 +196,10 @@ impl Viewer {
 
     /// For a moment that a request names.
     pub fn require_moment(&self, key: &Key, revision: u64) -> Result<(), StatusError> {
-        match self.is_predecessors(key, revision) {
-            true => Err(predecessors::forbidden(namespace_of(key), revision)),
-            false => Ok(()),
+        if self.is_predecessors(key, revision) {
+            Err(predecessors::forbidden(namespace_of(key), revision))
+        } else {
+            Ok(())
         }
     }
 
@@ -210,9 +211,10 @@ impl Viewer {
         let place = (resource.clone(), namespace.clone());
         let known = caller.memo().collections.get(&place).copied();
         known.unwrap_or_else(|| {
-            let read = match resource == NAMESPACES && !namespace.is_empty() {
-                true => access_to("get", &Key::namespace_object(namespace.clone())),
-                false => access_to("list", &Key::new(resource.clone(), namespace.clone(), "")),
+            let read = if resource == NAMESPACES && !namespace.is_empty() {
+                access_to("get", &Key::namespace_object(namespace.clone()))
+            } else {
+                access_to("list", &Key::new(resource.clone(), namespace.clone(), ""))
             };
             let sees = !resource.starts_with('~')
                 && (self.may(&own("get", ALL_HISTORY, namespace))
@@ -398,8 +400,9 @@ pub fn access_to(verb: &str, key: &Key) -> Access {
 
 /// As in the Kubernetes API, a Namespace counts as being in itself.
 pub fn namespace_of(key: &Key) -> &Text {
-    match key.resource == NAMESPACES {
-        true => &key.name,
-        false => &key.namespace,
+    if key.resource == NAMESPACES {
+        &key.name
+    } else {
+        &key.namespace
     }
 }

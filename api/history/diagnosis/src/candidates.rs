@@ -476,8 +476,7 @@ fn still_stands(scene: Scene, candidate: &mut Candidate, good: u64, onset: u64) 
             let replaced = scene
                 .earlier(onset)
                 .get(key)
-                .map(|it| differences(scene, key, &after.to_value(), &it))
-                .unwrap_or_default();
+                .map_or_default(|it| differences(scene, key, &after.to_value(), &it));
             let stands = |line: &FieldChange| {
                 lasting
                     .iter()

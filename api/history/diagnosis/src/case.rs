@@ -218,8 +218,7 @@ impl Case {
             let own = start
                 .object
                 .as_ref()
-                .map(|it| surroundings::own_keys(scene, it))
-                .unwrap_or_default();
+                .map_or_default(|it| surroundings::own_keys(scene, it));
             let hops = || self.path.iter().chain(branches.iter().flatten());
             let is_shown = |key: &Key| own.contains(key) || hops().any(|it| it.key == *key);
             self.diagnosis.other_faults =
@@ -389,10 +388,12 @@ impl Case {
         else {
             return Vec::new();
         };
-        let is_rival = |it: &&Lead| match first.is_confirmed() {
-            true => it.is_confirmed(),
-            false if it.candidate.is_unlikely => first.candidate.is_unlikely,
-            false => {
+        let is_rival = |it: &&Lead| {
+            if first.is_confirmed() {
+                it.is_confirmed()
+            } else if it.candidate.is_unlikely {
+                first.candidate.is_unlikely
+            } else {
                 it.named(path, log).is_some()
                     || (it.is_bystander <= first.is_bystander
                         && [first.candidate.timing, Timing::Untested]

@@ -88,16 +88,15 @@ impl Onset {
             Source::Deletion => scene
                 .reader
                 .deletion(object.key(), scene.at)
-                .map(|it| Self::at(it.event))
-                .unwrap_or_default(),
+                .map_or_default(|it| Self::at(it.event)),
             Source::Defect(Defect {
                 since: Some(time), ..
             }) => of_time(scene, *time),
             Source::Defect(defect) => of_defect(scene, object, defect),
             Source::Status if has_pod_spec(object.resource()) => of_pods(scene, object, fault),
-            Source::Status => health::reporter(scene, object)
-                .map(|it| of_status(scene, &it))
-                .unwrap_or_default(),
+            Source::Status => {
+                health::reporter(scene, object).map_or_default(|it| of_status(scene, &it))
+            }
         }
     }
 }

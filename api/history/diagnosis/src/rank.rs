@@ -347,10 +347,7 @@ pub fn has_word(text: &str, word: &str) -> bool {
     text.match_indices(word).any(|(at, _)| {
         let after = &text[at + word.len()..];
         let is_inside = (word.starts_with(continues) && text[..at].ends_with(continues))
-            || after
-                .strip_prefix('.')
-                .unwrap_or(after)
-                .starts_with(continues);
+            || after.trim_prefix('.').starts_with(continues);
         !is_inside
     })
 }

@@ -26,9 +26,10 @@ const RECOVERED_MS: i64 = 10_000;
 const ENDPOINT_DELAY_MS: i64 = 5_000;
 
 pub fn without_fault(scene: Scene, object: &Decoded) -> HealthState {
-    match graph::is_custom(scene, object.resource()) && object["status"].is_null() {
-        true => Unknown,
-        false => status::state(object.resource(), object),
+    if graph::is_custom(scene, object.resource()) && object["status"].is_null() {
+        Unknown
+    } else {
+        status::state(object.resource(), object)
     }
 }
 
@@ -53,9 +54,10 @@ fn by_source(scene: Scene, object: &Decoded, fault: &Fault, onset: &Onset) -> He
         Source::Defect(defect) => {
             let has_own_status =
                 has_pod_spec(resource) || resource == NODES || graph::is_custom(scene, resource);
-            match defect.is_doubtful || has_own_status {
-                true => HealthState::worst([own, AtRisk]),
-                false => Failed,
+            if defect.is_doubtful || has_own_status {
+                HealthState::worst([own, AtRisk])
+            } else {
+                Failed
             }
         }
         Source::Status if health::is_idle(scene, object) => AsAsked,

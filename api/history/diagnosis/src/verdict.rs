@@ -71,13 +71,14 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
                     .map(|it| &it.candidate)
                     .filter(|it| it.event.last == event),
             );
-            let finding = match timing != Timing::Tested
+            let finding = if timing != Timing::Tested
                 && is_reported(&path[lead.hop], &lead.candidate, &rivals)
             {
-                true => Finding::Reported,
-                false => trials
+                Finding::Reported
+            } else {
+                trials
                     .invert(lead, &together, count < MAX_TRIALS)
-                    .unwrap_or(Finding::Untried),
+                    .unwrap_or(Finding::Untried)
             };
             leads[at].finding = finding;
         }
@@ -107,19 +108,19 @@ impl Trials<'_> {
         // Whether an object comes or goes is judged by what depends on it.
         let is_whole =
             candidate.change != ChangeType::Updated && *candidate.key() == self.path[lead.hop].key;
-        let at = match is_whole {
+        let at = if !is_whole {
+            lead.hop
+        } else if lead.hop == 0
+            || candidate.event.last != candidate.version.event.last
+            || self.path[lead.hop].is_inferred
+        {
             // The inverse of a cascade has more objects than a path shows.
-            true if lead.hop == 0
-                || candidate.event.last != candidate.version.event.last
-                || self.path[lead.hop].is_inferred =>
-            {
-                return (candidate.change == ChangeType::Deleted
-                    && self.path[lead.hop].is_deleted()
-                    && lead.hop + 1 == self.path.len())
-                .then_some(Finding::Deleted);
-            }
-            true => lead.hop - 1,
-            false => lead.hop,
+            return (candidate.change == ChangeType::Deleted
+                && self.path[lead.hop].is_deleted()
+                && lead.hop + 1 == self.path.len())
+            .then_some(Finding::Deleted);
+        } else {
+            lead.hop - 1
         };
         let (fault, object) = self.path[at]
             .fault
@@ -273,7 +274,7 @@ fn is_reported(hop: &Hop, candidate: &Candidate, rivals: &[&Candidate]) -> bool 
         _ => None,
     };
     let [before, after] = [&candidate.objects.before, &candidate.objects.after].map(|side| {
-        let object = side.as_ref().map(|it| it.to_value()).unwrap_or_default();
+        let object = side.as_ref().map_or_default(|it| it.to_value());
         Vec::from_iter(containers(template(&object)).filter_map(value_of))
     });
     after

@@ -132,8 +132,7 @@ fn examine(scene: Scene, object: &Decoded) -> Option<(Fault, Onset)> {
                 .into_iter()
                 .find(explains)
         {
-            fault.reason =
-                Some(fault.reason.map(|it| it + "; ").unwrap_or_default() + &defect.text);
+            fault.reason = Some(fault.reason.map_or_default(|it| it + "; ") + &defect.text);
         }
         let onset = Onset::of(scene, object, &fault);
         return Some((fault, onset));

@@ -80,7 +80,7 @@ fn add_origin(report: &mut ManagedBy, link: &Link, audience: &dyn Audience) {
         key: (&change.record.key).into(),
     });
 
-    let by = report.cause.as_ref().map_or_else(String::new, |cause| {
+    let by = report.cause.as_ref().map_or_default(|cause| {
         let name = match cause.actor.name.as_str() {
             "" => "an unknown user",
             name => name,

@@ -26,9 +26,10 @@ pub fn resolve<'a>(
 ) -> Option<Owner<'a>> {
     let field = |name: &str| text(&reference[name]);
     let kind = catalog.by_kind(field("apiVersion"), field("kind"))?;
-    let namespace = match kind.namespaced {
-        true => text(&dependent["metadata"]["namespace"]),
-        false => "",
+    let namespace = if kind.namespaced {
+        text(&dependent["metadata"]["namespace"])
+    } else {
+        ""
     };
     Some(Owner {
         kind,

@@ -214,9 +214,10 @@ impl<'a> Merge<'a> {
         // An item that returns follows the one that it followed before, because a variable may refer to an earlier one.
         let (mut returning, mut previous) = (BTreeMap::<_, Vec<&String>>::new(), None);
         for name in &before.order {
-            match current.items.contains_key(name) {
-                true => previous = Some(name),
-                false => returning.entry(previous).or_default().push(name),
+            if current.items.contains_key(name) {
+                previous = Some(name);
+            } else {
+                returning.entry(previous).or_default().push(name)
             }
         }
         let mut merged = Vec::new();
@@ -251,7 +252,7 @@ struct Keyed<'a> {
 
 impl<'a> Keyed<'a> {
     fn new(list: Option<&'a Value>, described: Described) -> Option<Self> {
-        let list = list.map(items).unwrap_or_default();
+        let list = list.map_or_default(items);
         let order: Vec<String> = list
             .iter()
             .map(|item| item_name(described.list, item))

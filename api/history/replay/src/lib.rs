@@ -44,9 +44,10 @@ pub struct Source<'a> {
 
 impl Source<'_> {
     fn check_cancelled(&self) -> Result<(), ReplayError> {
-        match (self.is_cancelled)() {
-            true => Err(ReplayError::Cancelled),
-            false => Ok(()),
+        if (self.is_cancelled)() {
+            Err(ReplayError::Cancelled)
+        } else {
+            Ok(())
         }
     }
 

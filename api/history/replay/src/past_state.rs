@@ -29,9 +29,10 @@ impl<'a> Scope<'a> {
         let kind = self.catalog.by_resource(resource);
         let is_custom = kind.is_some_and(|it| it.namespaced && it.definition.is_some());
         let is_data = is_custom || ["configmaps", "secrets"].contains(&resource);
-        match is_data && !self.namespaces.contains(&"") {
-            true => self.namespaces.iter().copied().map(Some).collect(),
-            false => vec![None],
+        if is_data && !self.namespaces.contains(&"") {
+            self.namespaces.iter().copied().map(Some).collect()
+        } else {
+            vec![None]
         }
     }
 }

@@ -167,9 +167,10 @@ impl Rounds {
             Comparison::Different(mismatches) => {
                 result.mismatches = mismatches;
                 // Over an incomplete world, a match is still proof, but a mismatch is not.
-                match is_complete {
-                    true => Verdict::Different,
-                    false => Verdict::NotComparable(Reason::Pruned),
+                if is_complete {
+                    Verdict::Different
+                } else {
+                    Verdict::NotComparable(Reason::Pruned)
                 }
             }
         })

@@ -221,9 +221,10 @@ impl Restore {
     }
 
     async fn run(&mut self) -> Result<RestoreResult, StatusError> {
-        let untried = match self.revisions.is_empty() {
-            true => self.rehearse().await?,
-            false => None,
+        let untried = if self.revisions.is_empty() {
+            self.rehearse().await?
+        } else {
+            None
         };
         let last = self.plan_and_apply().await;
         let mut last = last.map_err(|error| self.with_progress(error))?;

@@ -26,9 +26,10 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let offset_ms = before_ms.max(walls.at_least_ms).min(walls.at_most_ms);
     let step_ms = Some(offset_ms - before_ms).filter(|ms| ms.abs() >= Calendar::MIN_STEP_MS);
     let from = replica.clock().plus_ms(before_ms);
-    let revision = match step_ms.is_some() && !asked.dry_run {
-        true => Some(step(call, offset_ms).await?),
-        false => None,
+    let revision = if step_ms.is_some() && !asked.dry_run {
+        Some(step(call, offset_ms).await?)
+    } else {
+        None
     };
     let step_ms = step_ms.unwrap_or(0);
     let correction = ClockCorrection {

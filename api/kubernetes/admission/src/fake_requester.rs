@@ -48,10 +48,12 @@ impl Requester for FakeRequester {
             path => path.to_owned(),
         };
         let asked = format!("{} {} {target}", user.name, access.verb);
-        match self.allowed.contains(&asked) {
-            _ if access.verb == "fail" => Decision::Error("the authorizer is down".to_owned()),
-            true => Decision::Allow("listed".to_owned()),
-            false => Decision::NoOpinion(String::new()),
+        if access.verb == "fail" {
+            Decision::Error("the authorizer is down".to_owned())
+        } else if self.allowed.contains(&asked) {
+            Decision::Allow("listed".to_owned())
+        } else {
+            Decision::NoOpinion(String::new())
         }
     }
 

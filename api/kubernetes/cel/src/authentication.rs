@@ -64,9 +64,10 @@ impl Expression {
     }
 
     fn evaluate(&self, subject: &Json) -> Result<Json, String> {
-        let subject = match self.source.contains("__") {
-            true => Cow::Owned(with_escaped_names(subject)),
-            false => Cow::Borrowed(subject),
+        let subject = if self.source.contains("__") {
+            Cow::Owned(with_escaped_names(subject))
+        } else {
+            Cow::Borrowed(subject)
         };
         let budget = &mut Budget::new(MAX_EXPRESSION_COST);
         let result = Value::from_json(&subject, Schema::untyped(), budget)

@@ -380,7 +380,7 @@ fn undeclared(id: u64, name: &str) -> Problem {
 fn no_overload(id: u64, name: &str, has_target: bool, types: &[Type]) -> Problem {
     let mut names = types.iter().map(Type::to_string);
     let target = has_target.then(|| names.next()).flatten();
-    let target = target.map(|target| target + ".").unwrap_or_default();
+    let target = target.map_or_default(|target| target + ".");
     let arguments = names.collect::<Vec<_>>().join(", ");
     let message =
         format!("found no matching overload for '{name}' applied to '{target}({arguments})'");

@@ -121,7 +121,7 @@ fn token_length(text: &str) -> usize {
 
 /// Unicode classes, negated classes inside a class, and ranges that end beyond Latin-1.
 fn wide_classes(token: &str) -> usize {
-    let inside = token.strip_prefix('[').unwrap_or(token);
+    let inside = token.trim_prefix('[');
     let marks = ["\\p", "\\P", "[^", "[:^"].map(|mark| inside.matches(mark).count());
     let ends = inside.split("-\\x{").skip(1);
     marks.iter().sum::<usize>() + ends.filter(|end| end.find('}') > Some(2)).count()

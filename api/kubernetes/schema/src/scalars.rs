@@ -10,9 +10,10 @@ use serde_json::Number;
 pub(super) fn number(number: Number) -> Number {
     match number.as_f64() {
         Some(float) if !number.is_i64() => {
-            match float.fract() == 0.0 && float.abs() < i64::MAX as f64 {
-                true => Number::from(float as i64),
-                false => Number::from_f64(float).unwrap_or(number),
+            if float.fract() == 0.0 && float.abs() < i64::MAX as f64 {
+                Number::from(float as i64)
+            } else {
+                Number::from_f64(float).unwrap_or(number)
             }
         }
         _ => number,

@@ -199,8 +199,7 @@ fn string(value: &Value) -> String {
 fn strings(value: Option<&Value>) -> Vec<String> {
     value
         .and_then(Value::as_array)
-        .map(|items| items.iter().map(string).collect())
-        .unwrap_or_default()
+        .map_or_default(|items| items.iter().map(string).collect())
 }
 
 fn numbers(value: Option<&Value>) -> Vec<u32> {

@@ -85,9 +85,10 @@ pub fn default_listener(advertised: &str) -> SocketAddr {
 
 /// The address at which this machine reaches its own listener.
 pub fn of_listener(listen: SocketAddr) -> SocketAddr {
-    match listen.ip().is_unspecified() {
-        true => (Ipv4Addr::LOCALHOST, listen.port()).into(),
-        false => listen,
+    if listen.ip().is_unspecified() {
+        (Ipv4Addr::LOCALHOST, listen.port()).into()
+    } else {
+        listen
     }
 }
 
@@ -116,7 +117,7 @@ pub fn certificate_name(text: &str) -> Result<String, String> {
     if let Ok(ip) = text.parse::<IpAddr>() {
         return Ok(ip.to_string());
     }
-    match DnsName::try_from(text.strip_prefix("*.").unwrap_or(text)) {
+    match DnsName::try_from(text.trim_prefix("*.")) {
         Ok(_) => Ok(text.trim_end_matches('.').to_lowercase()),
         Err(_) => Err("expected a DNS name or an IP address, without scheme or port".to_owned()),
     }

@@ -66,7 +66,7 @@ impl Installation {
     /// An absolute path of the machine, below `--root`.
     pub fn path(&self, path: impl AsRef<Path>) -> PathBuf {
         let path = path.as_ref();
-        self.root.join(path.strip_prefix("/").unwrap_or(path))
+        self.root.join(path.trim_prefix("/"))
     }
 
     /// The test that `sd_booted(3)` makes.

@@ -77,13 +77,14 @@ impl LogArgs {
             .with_ansi(false)
             // It would report a failed write with `eprintln!`, which panics on a closed pipe or a full disk.
             .log_internal_errors(false);
-        match self.is_json() {
-            true => subscriber
+        if self.is_json() {
+            subscriber
                 .json()
                 .flatten_event(true)
                 .with_span_list(false)
-                .init(),
-            false => subscriber.init(),
+                .init()
+        } else {
+            subscriber.init()
         }
         IS_JSON.store(self.is_json(), Ordering::Relaxed);
         if tracing::enabled!(tracing::Level::ERROR) {
@@ -102,9 +103,10 @@ impl LogArgs {
 
 /// Prints the error with which the process ends, as a line of the log if that is JSON.
 pub fn print_fatal(error: &dyn std::fmt::Display) {
-    match IS_JSON.load(Ordering::Relaxed) && tracing::enabled!(tracing::Level::ERROR) {
-        true => tracing::error!("{error:#}"),
-        false => output::eprint_line(&output::escape_lines(&format!("error: {error:#}"))),
+    if IS_JSON.load(Ordering::Relaxed) && tracing::enabled!(tracing::Level::ERROR) {
+        tracing::error!("{error:#}")
+    } else {
+        output::eprint_line(&output::escape_lines(&format!("error: {error:#}")))
     }
 }
 

@@ -42,9 +42,10 @@ pub fn create_first(pki: &Path) -> Result<Option<String>> {
     if public.exists() {
         return Ok(None);
     }
-    let key = match private.exists() {
-        true => read(&private)?,
-        false => generate(&private)?,
+    let key = if private.exists() {
+        read(&private)?
+    } else {
+        generate(&private)?
     };
     let (owner, line) = (pki.metadata()?, key.public_key() + "\n");
     files::replace(&public, line.as_bytes(), 0o644, |public| {

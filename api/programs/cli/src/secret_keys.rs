@@ -123,13 +123,15 @@ impl KeyArgs {
                 "the Secrets are encrypted under the key {} of a {}, but {}. Name it with {}, or",
                 active.wrapped.key_id,
                 active.provider,
-                match causes.is_empty() {
-                    true => format!("no {} was found", KeyFile::NAME),
-                    false => causes.join(", and "),
+                if causes.is_empty() {
+                    format!("no {} was found", KeyFile::NAME)
+                } else {
+                    causes.join(", and ")
                 },
-                match uses_kms {
-                    true => "--kms-endpoint",
-                    false => "--secrets-key-file (or, for a backup, give --recovery-key-file)",
+                if uses_kms {
+                    "--kms-endpoint"
+                } else {
+                    "--secrets-key-file (or, for a backup, give --recovery-key-file)"
                 },
             ),
             Err(damage) => format!("the Secrets cannot be decrypted: {damage}. You can"),

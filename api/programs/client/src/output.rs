@@ -102,12 +102,13 @@ pub fn csv<const COLUMNS: usize>(
     for row in rows {
         writer.write_record(row.map(|cell| {
             let cell = escape(&cell);
-            match cell
+            if cell
                 .trim_start()
                 .starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
             {
-                true => format!("'{cell}"),
-                false => cell,
+                format!("'{cell}")
+            } else {
+                cell
             }
         }))?;
     }

@@ -52,9 +52,10 @@ impl S3 {
         let mut answer = String::new();
         let read = connection.read_to_string(&mut answer);
         read.map_err(|error| error.to_string())?;
-        match answer.contains(" 200 ") {
-            true => Ok(()),
-            false => Err(answer),
+        if answer.contains(" 200 ") {
+            Ok(())
+        } else {
+            Err(answer)
         }
     }
 }

@@ -49,12 +49,11 @@ impl WebhookServer {
             .push(rcgen::DnType::CommonName, "webhook CA");
         let root = ca.self_signed(&ca_key).unwrap();
         let ca_bundle = STANDARD.encode(root.pem());
-        let (certificate, key) = match is_self_signed {
-            true => (root, ca_key),
-            false => {
-                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-                (leaf.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap(), key)
-            }
+        let (certificate, key) = if is_self_signed {
+            (root, ca_key)
+        } else {
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+            (leaf.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap(), key)
         };
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)

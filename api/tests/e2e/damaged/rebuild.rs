@@ -78,7 +78,7 @@ impl OldVersion {
 fn status(cluster: &Cluster, server: u16) -> Value {
     let api = cluster.api(server);
     let answer = api.send(http::Method::GET, "/reckon/v1/status", "", Vec::new(), 5);
-    answer.map(|answer| answer.body).unwrap_or_default()
+    answer.map_or_default(|answer| answer.body)
 }
 
 fn wait_for_warning(cluster: &Cluster, server: u16, parts: &[&str]) {

@@ -27,7 +27,7 @@ pub(super) fn print_unhealthy(home: &Path, kubeconfig: &Path) {
     let list = |kind: &str| -> Value {
         let arguments = ["get", kind, "-A", "-o", "json", "--request-timeout=5s"];
         let output = command(home, kubeconfig, &arguments).output();
-        serde_json::from_slice(&output.map(|it| it.stdout).unwrap_or_default()).unwrap_or_default()
+        serde_json::from_slice(&output.map_or_default(|it| it.stdout)).unwrap_or_default()
     };
     if kubeconfig.exists() {
         let unhealthy = unwell::say(&list("nodes"), &list("pods"));

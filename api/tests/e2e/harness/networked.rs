@@ -142,9 +142,10 @@ impl Networked {
         wait::until(&arguments.join(" "), 120, || {
             let mut kubectl = self.hosts.kubectl_command(&["--request-timeout=10s"]);
             let output = run(kubectl.args(arguments), "");
-            match output.status.success() {
-                true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-                false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+            if output.status.success() {
+                Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+            } else {
+                Err(String::from_utf8_lossy(&output.stderr).into_owned())
             }
         })
     }

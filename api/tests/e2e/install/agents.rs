@@ -84,9 +84,10 @@ fn pods_on_each_agent_of_up_reach_the_api() {
     for node in nodes {
         let status = wait::until("the pod to reach the API", 90, || {
             let status = cluster.kubectl_json(&["get", "pod", node])["status"].take();
-            match status["phase"] == "Succeeded" {
-                true => Ok(status),
-                false => Err(status),
+            if status["phase"] == "Succeeded" {
+                Ok(status)
+            } else {
+                Err(status)
             }
         });
         assert!(

@@ -230,7 +230,7 @@ fn renew_before_expiry(site: &Site, server: &Process, agent: &Process) {
     ] {
         let (key_file, certificate_file) = (format!("{file}.key"), format!("{file}.crt"));
         let key = site.read(&key_file);
-        params.not_after = rcgen::date_time_ymd(1970, 1, 1) + now + Duration::from_secs(3_600);
+        params.not_after = rcgen::date_time_ymd(1970, 1, 1) + now + Duration::from_hours(1);
         let expiring = params.signed_by(&KeyPair::from_pem(&key).unwrap(), &ca);
         site.replace_file(&certificate_file, &expiring.unwrap().pem());
         daemon.wait_for_line(&[line]);

@@ -126,9 +126,10 @@ fn is_refused(cluster: &Cluster, flags: &[&str], cause: &str) {
 fn next_step_becomes(cluster: &Cluster, action: &str, names: &[&str]) -> Value {
     wait::until(&format!("the next step to be {action}"), 30, || {
         let status = cluster.reckon_json(&["upgrade", "status"]);
-        match status["next"]["action"] == action && status["next"]["names"] == json!(names) {
-            true => Ok(status),
-            false => Err(status),
+        if status["next"]["action"] == action && status["next"]["names"] == json!(names) {
+            Ok(status)
+        } else {
+            Err(status)
         }
     })
 }

@@ -133,9 +133,10 @@ impl Step<'_> {
             return Ok(());
         }
         // The predecessor of a version before the horizon is pruned, or about to be.
-        let base = match revision >= horizon && delta::is_allowed(key) {
-            true => unless_corrupt(self.predecessor(key, revision))?.flatten(),
-            false => None,
+        let base = if revision >= horizon && delta::is_allowed(key) {
+            unless_corrupt(self.predecessor(key, revision))?.flatten()
+        } else {
+            None
         };
         let depth = (value.len() / BYTES_PER_DEPTH).clamp(MIN_DEPTH.into(), MAX_DEPTH.into());
         let mut base = base.filter(|base| usize::from(base.depth) < depth);

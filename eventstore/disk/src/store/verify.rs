@@ -61,9 +61,10 @@ fn check_cancelled(
     should_continue: &mut impl FnMut(u64) -> bool,
     revision: u64,
 ) -> Result<(), VerifyError> {
-    match should_continue(revision) {
-        true => Ok(()),
-        false => Err(VerifyError::Cancelled),
+    if should_continue(revision) {
+        Ok(())
+    } else {
+        Err(VerifyError::Cancelled)
     }
 }
 

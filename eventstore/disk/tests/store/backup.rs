@@ -335,7 +335,7 @@ fn invalid_backup_errors_name_the_cause() {
         let mut changed = files.clone();
         change(&mut changed);
         let error = changed.load(&directory, name).err();
-        let error = error.map(|error| error.to_string()).unwrap_or_default();
+        let error = error.map_or_default(|error| error.to_string());
         assert!(error.contains(expected), "{name}: {error}");
     };
     // Flip a bit in each part: the file type, the header, the items and the checksum.

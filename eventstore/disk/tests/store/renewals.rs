@@ -290,12 +290,13 @@ fn an_ordinary_event_cannot_pass_as_a_renewal() {
             .open("state", &StoreConfig::default().disk)
             .unwrap();
         let (key, mut batch) = ([&b"e"[..], &revision.to_be_bytes()].concat(), Batch::new());
-        match is_relabelled {
-            true => batch.put(
+        if is_relabelled {
+            batch.put(
                 key.clone(),
                 relabel(&key, &disk.get(&key).unwrap().unwrap()),
-            ),
-            false => batch.delete(key),
+            )
+        } else {
+            batch.delete(key)
         }
         disk.write(batch, Synced::Yes).unwrap();
         drop(disk);

@@ -21,9 +21,7 @@ fn start(folder: &Path) -> String {
         entropy: Arc::new(SystemEntropy),
     };
     let opened = open_log(&NodeConfig::new(1, "test"), &seams);
-    opened
-        .err()
-        .map_or_else(String::new, |error| error.to_string())
+    opened.err().map_or_default(|error| error.to_string())
 }
 
 fn started(folder: &Path) {

@@ -21,6 +21,7 @@ pub(super) fn restrict_to_owner(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, Permissions::from_mode(0o700))
 }
 
+/// `Flock` unlocks when it is dropped. A closed `File` would stay locked while a forked child has not yet started its program.
 pub(super) fn acquire(folder: &Path) -> Result<Flock<File>, DiskError> {
     let path = folder.join(LOCK_FILE);
     let failed = |error| DiskError::io(format!("locking {}", path.display()), error);

@@ -38,9 +38,10 @@ impl Outcome {
         };
         if spec.within_bounds(current) != current {
             outcome.desired = Some(spec.within_bounds(current));
-            outcome.reason = match current > spec.max_replicas {
-                true => "Current number of replicas above Spec.MaxReplicas".to_owned(),
-                false => "Current number of replicas below Spec.MinReplicas".to_owned(),
+            outcome.reason = if current > spec.max_replicas {
+                "Current number of replicas above Spec.MaxReplicas".to_owned()
+            } else {
+                "Current number of replicas below Spec.MinReplicas".to_owned()
             };
         } else if let Some(failure) = &reading.selector_failure {
             let (reason, message) = match failure.reason.as_str() {
@@ -134,13 +135,14 @@ impl Outcome {
             self.recommended
                 .map(|replicas| format!("recommends {replicas}")),
         );
-        match parts.is_empty() {
-            true => format!(
+        if parts.is_empty() {
+            format!(
                 "the bounds are {} and {}",
                 spec.min_replicas(),
                 spec.max_replicas
-            ),
-            false => parts.join("; "),
+            )
+        } else {
+            parts.join("; ")
         }
     }
 }

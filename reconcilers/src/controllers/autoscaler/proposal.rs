@@ -17,9 +17,10 @@ pub fn replicas(spec: &Spec, metric: &Metric, sample: &Sample, current: i64) -> 
     if metric.is_total()
         && let Some(target) = &metric.source.target.average_value
     {
-        return match current > 0 && spec.tolerates(measured) {
-            true => current,
-            false => scaled(sample.usage as f64 / target.milli_value().max(1) as f64, 1),
+        return if current > 0 && spec.tolerates(measured) {
+            current
+        } else {
+            scaled(sample.usage as f64 / target.milli_value().max(1) as f64, 1)
         };
     }
     // Otherwise a target with work to do, and no ready pod yet, would get no replicas.
@@ -28,9 +29,10 @@ pub fn replicas(spec: &Spec, metric: &Metric, sample: &Sample, current: i64) -> 
         return scaled(measured, 1);
     }
     if missing.count == 0 && (unready.count == 0 || measured <= 1.0) {
-        return match spec.tolerates(measured) {
-            true => current,
-            false => scaled(measured, sample.measured.count),
+        return if spec.tolerates(measured) {
+            current
+        } else {
+            scaled(measured, sample.measured.count)
         };
     }
     let mut assumed = sample.clone();

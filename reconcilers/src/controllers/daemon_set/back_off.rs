@@ -24,8 +24,9 @@ pub fn next_count(world: &World, pod: &CachedObject, now: Time) -> Result<u32, T
     }
     let delay_ms = FIRST_DELAY_MS << (count - 1).min(MAX_DOUBLINGS);
     let until = created.plus_ms(delay_ms.min(MAX_DELAY_MS));
-    match until <= now {
-        true => Ok(count.saturating_add(1)),
-        false => Err(until),
+    if until <= now {
+        Ok(count.saturating_add(1))
+    } else {
+        Err(until)
     }
 }

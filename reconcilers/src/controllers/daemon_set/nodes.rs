@@ -108,9 +108,10 @@ impl<'a> Plan<'a> {
     /// The deletion and the creation are one draft, so that the count of the back-off is never lost.
     fn replace_finished(&mut self, slot: &mut Slot<'a>, owned: OwnedPod<'a>, surges: bool) {
         let revision = Replica::stored(self.world, owned, 0, self.now).revision;
-        let count = match self.history.is_latest(&revision) {
-            true => back_off::next_count(self.world, owned.cached, self.now),
-            false => Ok(0),
+        let count = if self.history.is_latest(&revision) {
+            back_off::next_count(self.world, owned.cached, self.now)
+        } else {
+            Ok(0)
         };
         let count = match count {
             Ok(count) => count,

@@ -42,9 +42,10 @@ impl<'a> Plan<'a> {
     pub(super) fn roll(&mut self, slots: &mut [Slot<'a>], budget: Budget) {
         let stays = |slot: &&mut Slot| matches!(slot.fit, Fit::Eligible | Fit::Tolerated);
         let slots = Vec::from_iter(slots.iter_mut().filter(stays));
-        match budget.surge > 0 {
-            true => self.surge(slots, budget.surge),
-            false => self.replace(slots, budget.unavailable),
+        if budget.surge > 0 {
+            self.surge(slots, budget.surge)
+        } else {
+            self.replace(slots, budget.unavailable)
         }
     }
 

@@ -74,9 +74,10 @@ impl Template {
             return Fit::Eligible;
         }
         let mut evicting = node.taints.iter().filter(|it| it.effect == "NoExecute");
-        match evicting.all(|taint| pod.first_toleration(taint).is_some()) {
-            true => Fit::Tolerated,
-            false => Fit::Ineligible,
+        if evicting.all(|taint| pod.first_toleration(taint).is_some()) {
+            Fit::Tolerated
+        } else {
+            Fit::Ineligible
         }
     }
 

@@ -95,9 +95,10 @@ impl<'a> Run<'a> {
         let seconds = self.spec.active_deadline_seconds?;
         let start = start.filter(|_| !self.is_suspended())?;
         // A start that this decision sets is not stored yet.
-        let start = match start.s() == self.now.s() {
-            true => start,
-            false => self.world.rebase(start, self.job, self.now),
+        let start = if start.s() == self.now.s() {
+            start
+        } else {
+            self.world.rebase(start, self.job, self.now)
         };
         Some(start.plus_ms(seconds.saturating_mul(1000)))
     }

@@ -38,12 +38,13 @@ impl<'a> Scaling<'a> {
         scaling.delete(run, surplus(run, progress, &active, wanted as usize));
         // Which pods take a place. With the policy Failed, a deleted pod does so until it has ended.
         let deleted = BTreeSet::from_iter(scaling.deleted.iter().map(|pod| key(pod)));
-        let occupying = Vec::from_iter(run.pods.iter().filter(
-            |pod| match deleted.contains(key(pod)) {
-                true => run.awaits_termination() && tracking::outlasts_release(pod),
-                false => pod.is_active() || run.awaits_termination() && pod.is_terminating(),
-            },
-        ));
+        let occupying = Vec::from_iter(run.pods.iter().filter(|pod| {
+            if deleted.contains(key(pod)) {
+                run.awaits_termination() && tracking::outlasts_release(pod)
+            } else {
+                pod.is_active() || run.awaits_termination() && pod.is_terminating()
+            }
+        }));
         let missing = wanted - occupying.len() as i64;
         if missing > 0 && run.may_create_pods() {
             scaling.allowance = Allowance::new(
@@ -58,9 +59,10 @@ impl<'a> Scaling<'a> {
 
     fn delete(&mut self, run: &Run, pods: Vec<&'a JobPod<'a>>) {
         let name = &run.job.object.key.name;
-        let intent = match run.is_suspended() {
-            true => format!("delete a pod of {name}, which is suspended"),
-            false => format!("delete a surplus pod of {name}"),
+        let intent = if run.is_suspended() {
+            format!("delete a pod of {name}, which is suspended")
+        } else {
+            format!("delete a surplus pod of {name}")
         };
         let delete = |pod: &&JobPod| owned_pods::delete(run.job, pod.cached, intent.clone());
         self.drafts = pods.iter().map(delete).collect();

@@ -126,9 +126,10 @@ impl<'a> StatusWriter<'a> {
         let due = Vec::from_iter(run.pods.iter().filter(|pod| {
             let has_ended = pod.has_succeeded() || pod.failure.is_some() && !awaits_retry(pod);
             !self.deleted.contains(&pod.cached.object.key)
-                && match must_delete(pod) {
-                    true => may_delete,
-                    false => pod.is_tracked && (is_over || has_ended),
+                && if must_delete(pod) {
+                    may_delete
+                } else {
+                    pod.is_tracked && (is_over || has_ended)
                 }
         }));
         let (mut bytes, mut budget, mut deletions) = (0, Budget(budget::DECISION), Vec::new());
@@ -176,9 +177,10 @@ impl<'a> StatusWriter<'a> {
                 reason, message, ..
             },
         ) = (self.run, verdict);
-        let (interim, terminal) = match verdict.is_success {
-            true => (SUCCESS_CRITERIA_MET, finished::COMPLETE),
-            false => (FAILURE_TARGET, finished::FAILED),
+        let (interim, terminal) = if verdict.is_success {
+            (SUCCESS_CRITERIA_MET, finished::COMPLETE)
+        } else {
+            (FAILURE_TARGET, finished::FAILED)
         };
         if run.condition(interim).is_none() {
             self.set(interim, "True", reason, message);
@@ -255,11 +257,13 @@ impl<'a> StatusWriter<'a> {
         ] {
             status.extend(time.map(|time| (field.to_owned(), json!(time.to_string()))));
         }
-        let succeeded = match run.is_indexed() {
-            false => self.succeeded,
+        let succeeded = if !run.is_indexed() {
+            self.succeeded
+        } else if run.spec.completions == run.spec.parallelism {
             // Validation lets the counter fall only while the Job is elastic.
-            true if run.spec.completions == run.spec.parallelism => progress.succeeded,
-            true => progress.succeeded.max(progress.stored_succeeded),
+            progress.succeeded
+        } else {
+            progress.succeeded.max(progress.stored_succeeded)
         };
         set_unless_zero(&mut status, "active", self.active);
         set_unless_zero(&mut status, "succeeded", succeeded);

@@ -21,7 +21,7 @@ pub fn create(
     failed: Option<&JobPod>,
 ) -> Draft {
     let name = &run.job.object.key.name;
-    let suffix = index.map_or_else(String::new, |index| format!("-{index}"));
+    let suffix = index.map_or_default(|index| format!("-{index}"));
     let prefix = String::from_iter(name.chars().take(MAX_PREFIX - suffix.len())) + &suffix;
     let key = template::free_name(run.world, run.job, &prefix, number);
     let mut pod = template::from_template(run.job, template, &key.name);

@@ -108,9 +108,10 @@ impl Reconciler for LoadBalancers {
         if !addresses.is_empty() {
             return decision;
         }
-        let why = match keeps_traffic_local(&service) {
-            true => "no ready node has a ready endpoint",
-            false => "no ready node has an address",
+        let why = if keeps_traffic_local(&service) {
+            "no ready node has a ready endpoint"
+        } else {
+            "no ready node has an address"
         };
         decision.waiting(Waiting::LoadBalancer {
             why: why.to_owned(),
@@ -178,9 +179,10 @@ fn write_status(
     let moved = listed.map_or(&[][..], Vec::as_slice) != ingress.as_slice();
     if moved {
         let balancer = ensure_map(&mut status["loadBalancer"]);
-        match ingress.is_empty() {
-            true => balancer.shift_remove("ingress"),
-            false => balancer.insert("ingress".into(), json!(ingress)),
+        if ingress.is_empty() {
+            balancer.shift_remove("ingress")
+        } else {
+            balancer.insert("ingress".into(), json!(ingress))
         };
     }
     let mut event = None;

@@ -44,11 +44,7 @@ impl IngressNodes {
         );
         let mut conflict = None;
         let local = keeps_traffic_local(service).then(|| nodes_with_endpoints(world, key));
-        let families = service
-            .spec
-            .as_ref()
-            .map(Family::all_of)
-            .unwrap_or_default();
+        let families = service.spec.as_ref().map_or_default(Family::all_of);
         let mut addresses = BTreeSet::new();
         for (node, address) in &self.0 {
             let family = if address.is_ipv6() {

@@ -23,12 +23,13 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 const UNBOUND: Index = Index {
     resource: resource::PERSISTENT_VOLUME_CLAIMS,
     name: "local-unbound",
-    keys: |claim| match is_ours(claim) && claim.meta.annotation(BIND_COMPLETED).is_none() {
-        true => {
+    keys: |claim| {
+        if is_ours(claim) && claim.meta.annotation(BIND_COMPLETED).is_none() {
             let node = claim.meta.annotation(SELECTED_NODE).map(Text::from);
             node.into_iter().chain([Text::default()]).collect()
+        } else {
+            Vec::new()
         }
-        false => Vec::new(),
     },
 };
 
@@ -135,9 +136,10 @@ fn provision(world: &World, cached: &CachedObject, mut claim: Value, now: Time) 
         return refuse(why);
     }
     let Some(node_name) = cached.meta.annotation(SELECTED_NODE) else {
-        return match class["volumeBindingMode"] == "WaitForFirstConsumer" {
-            true => Decision::nothing(),
-            false => refuse("the class must have volumeBindingMode: WaitForFirstConsumer"),
+        return if class["volumeBindingMode"] == "WaitForFirstConsumer" {
+            Decision::nothing()
+        } else {
+            refuse("the class must have volumeBindingMode: WaitForFirstConsumer")
         };
     };
     let Some((node, _)) = world.node(node_name) else {

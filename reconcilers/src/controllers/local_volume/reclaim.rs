@@ -280,9 +280,10 @@ fn remove(cached: &CachedObject, mut volume: Value, why: &str) -> Decision {
     if !cached.object.is_terminating() {
         writes.push(delete(cached));
     }
-    match writes.is_empty() {
-        true => Decision::nothing(),
-        false => propose(cached, why, writes),
+    if writes.is_empty() {
+        Decision::nothing()
+    } else {
+        propose(cached, why, writes)
     }
 }
 

@@ -85,7 +85,7 @@ impl Reconciler for NodeHealth {
             now,
         );
         rate::remember_pause(&mut object, turn);
-        let mut decision = turn.map(Turn::decision).unwrap_or_default();
+        let mut decision = turn.map_or_default(Turn::decision);
         if object != before {
             let draft = write(world, cached, &before, &object, now);
             decision.drafts.push(draft);

@@ -168,9 +168,7 @@ impl NodeLeases {
 fn heartbeat(node: &CachedObject) -> String {
     let object = node.object.to_value();
     let ready = conditions::find(&object["status"], "Ready");
-    ready.map_or_else(String::new, |ready| {
-        text(&ready["lastHeartbeatTime"]).to_owned()
-    })
+    ready.map_or_default(|ready| text(&ready["lastHeartbeatTime"]).to_owned())
 }
 
 fn mark_monitored(node: &CachedObject) -> Draft {

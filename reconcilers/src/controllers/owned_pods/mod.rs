@@ -102,9 +102,10 @@ pub fn record_events(
     } else {
         names_of(Verb::Delete)
     };
-    let (reason, what) = match creates {
-        true => ("SuccessfulCreate", "Created pod"),
-        false => ("SuccessfulDelete", "Deleted pod"),
+    let (reason, what) = if creates {
+        ("SuccessfulCreate", "Created pod")
+    } else {
+        ("SuccessfulDelete", "Deleted pod")
     };
     let messages = match names.split_at_checked(MAX_SINGLE_EVENTS) {
         Some((first, rest)) if !rest.is_empty() => {

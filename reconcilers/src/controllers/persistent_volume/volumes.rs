@@ -117,9 +117,10 @@ impl Context<'_> {
         }
         if claim.volume_name == *volume.name() {
             // Otherwise the claim's decision binds both at once.
-            return match claim.is_bind_completed() {
-                true => enter_phase(volume, "Bound", "mark the volume as bound"),
-                false => Decision::nothing(),
+            return if claim.is_bind_completed() {
+                enter_phase(volume, "Bound", "mark the volume as bound")
+            } else {
+                Decision::nothing()
             };
         }
         let meta = &volume.cached.meta;

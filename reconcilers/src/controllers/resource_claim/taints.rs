@@ -118,7 +118,7 @@ fn tainted(cached: &CachedObject) -> Vec<Text> {
 }
 
 fn holders(delta: &Delta, world: &World) -> Vec<Key> {
-    let devices = delta.after.as_deref().map(tainted).unwrap_or_default();
+    let devices = delta.after.as_deref().map_or_default(tainted);
     devices
         .iter()
         .flat_map(|id| world.lookup_prefix(&HOLDERS, id))

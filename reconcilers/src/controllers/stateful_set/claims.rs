@@ -39,14 +39,15 @@ pub fn weight(set: &Value) -> usize {
 
 /// A pod and its claims are created by one draft.
 pub fn check_size(set: &Value) -> Result<(), String> {
-    match items(&set["spec"]["volumeClaimTemplates"]).len() <= MAX_TEMPLATES
+    if items(&set["spec"]["volumeClaimTemplates"]).len() <= MAX_TEMPLATES
         && weight(set) <= budget::DRAFT
     {
-        true => Ok(()),
-        false => Err(format!(
+        Ok(())
+    } else {
+        Err(format!(
             "a pod may have {MAX_TEMPLATES} claims from templates, with a decoded size of {} MiB together",
             budget::DRAFT >> 20
-        )),
+        ))
     }
 }
 

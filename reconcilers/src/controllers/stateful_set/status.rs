@@ -21,9 +21,10 @@ impl Plan<'_> {
         if self.is_rolling() && [replicas, ready, updated] == [self.replicas(); 3] {
             self.current = self.history.latest.clone();
         }
-        let current = match self.history.is_latest(&self.current) {
-            true => updated,
-            false => self.count(&|pod| !pod.terminating && pod.revision == self.current),
+        let current = if self.history.is_latest(&self.current) {
+            updated
+        } else {
+            self.count(&|pod| !pod.terminating && pod.revision == self.current)
         };
         let mut status = self.object["status"].clone();
         let fields = ensure_map(&mut status);

@@ -278,7 +278,7 @@ fn waiting_users(delta: &Delta, world: &World) -> Helped {
 
 fn devices_freed(delta: &Delta, _: &World) -> Helped {
     let [before, after] =
-        [&delta.before, &delta.after].map(|it| it.as_deref().map(HOLDERS.keys).unwrap_or_default());
+        [&delta.before, &delta.after].map(|it| it.as_deref().map_or_default(HOLDERS.keys));
     if before.iter().all(|it| after.contains(it)) {
         Helped::Nobody
     } else {

@@ -138,9 +138,12 @@ impl Plugin for InterPodAffinity {
             // Terms select namespaces by label.
             Wake {
                 resource: resource::NAMESPACES,
-                helps: |delta, _| match delta.labels_changed() {
-                    true => Helped::All,
-                    false => Helped::Nobody,
+                helps: |delta, _| {
+                    if delta.labels_changed() {
+                        Helped::All
+                    } else {
+                        Helped::Nobody
+                    }
                 },
             },
         ]

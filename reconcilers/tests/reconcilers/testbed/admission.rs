@@ -45,9 +45,10 @@ impl Admission {
         draft: Draft,
     ) -> Result<Prepared, NotAdmitted> {
         let deletes_default = matches!(&draft.writes[..], [(key, Operation::Delete(_))] if *key == Key::namespace_object("default"));
-        let plugins = match deletes_default && self.default_is_deletable {
-            true => Arc::default(),
-            false => self.plugins.clone(),
+        let plugins = if deletes_default && self.default_is_deletable {
+            Arc::default()
+        } else {
+            self.plugins.clone()
         };
         let env = Environment {
             sealer: None,

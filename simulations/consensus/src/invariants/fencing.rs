@@ -48,9 +48,10 @@ fn check_fence(history: &History, survey: &Survey, server: &Server) -> Result<()
             differing.insert(process.machine);
         }
     }
-    let needed = match survey.has_changed_members {
-        true => 1,
-        false => server.voters.len() / 2 + 1,
+    let needed = if survey.has_changed_members {
+        1
+    } else {
+        server.voters.len() / 2 + 1
     };
     if history.may_fork && differing.len() >= needed {
         return Ok(());

@@ -53,9 +53,10 @@ pub fn printed(history: &History, survey: &Survey) -> Result<Vec<Remedy>, Violat
         .servers
         .iter()
         .filter(|it| it.serves() && !survey.leaving.contains(&it.id));
-    let through = match survey.leaving.contains(&serving.id) {
-        true => staying.next().unwrap_or(serving),
-        false => serving,
+    let through = if survey.leaving.contains(&serving.id) {
+        staying.next().unwrap_or(serving)
+    } else {
+        serving
     };
     let rebuild = |server: &Server| {
         if !survey.servers.iter().any(|it| advises_removal(it, server)) {

@@ -153,8 +153,7 @@ fn after_back_off(known: &Value, mut attempt: Value, now: Time) -> Value {
 
 fn get(view: &View, resource: &str, name: &str) -> Value {
     view.get(&Key::new(resource, "shop", name))
-        .map(|it| it.to_value())
-        .unwrap_or_default()
+        .map_or_default(|it| it.to_value())
 }
 
 fn variable<'a>(container: &'a Value, name: &str) -> &'a str {

@@ -143,9 +143,10 @@ fn set(parent: &mut Value, segments: &[String], value: Option<Value>) {
             .entry(first)
             .or_insert(json!(null)),
     };
-    match rest.is_empty() {
-        true => *child = value.unwrap_or_default(),
-        false => set(child, rest, value),
+    if rest.is_empty() {
+        *child = value.unwrap_or_default();
+    } else {
+        set(child, rest, value)
     }
 }
 

@@ -140,8 +140,9 @@ fn merged<T: Ord + Copy>(ranges: BTreeSet<(T, T)>) -> Vec<(T, T)> {
 }
 
 fn range<T: PartialEq + Display>(first: T, last: T) -> String {
-    match first == last {
-        true => first.to_string(),
-        false => format!("{first}-{last}"),
+    if first == last {
+        first.to_string()
+    } else {
+        format!("{first}-{last}")
     }
 }

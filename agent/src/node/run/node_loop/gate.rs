@@ -117,10 +117,11 @@ impl NodeLoop {
                 standing: Standing::Assigned,
             });
         };
-        let may_run = match handle.is_terminated() {
+        let may_run = if handle.is_terminated() {
             // A worker that has ended has seen a later state than the list.
-            true => listed.is_some() && !task.is_finished(),
-            false => listed.is_some() || self.gates.passed.contains(uid),
+            listed.is_some() && !task.is_finished()
+        } else {
+            listed.is_some() || self.gates.passed.contains(uid)
         };
         let pod = may_run.then(|| handle.pod())?;
         let has_unknown_claims = pod.spec.containers.is_empty()

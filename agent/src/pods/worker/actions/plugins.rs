@@ -11,9 +11,10 @@ impl ActionRunner {
     pub(super) async fn set_up_plugins(&mut self) -> Option<Outcome> {
         let plugins = &self.context.plugins;
         // A sandbox is created only after the pod has its devices.
-        let allocated = match self.had_sandbox {
-            true => Ok(()),
-            false => plugins.devices.allocate(&self.pod).await,
+        let allocated = if self.had_sandbox {
+            Ok(())
+        } else {
+            plugins.devices.allocate(&self.pod).await
         };
         let (reason, error): (_, SetupError) = match allocated {
             Err(AllocationError::NotYet(why)) => ("DevicesUnavailable", why.into()),

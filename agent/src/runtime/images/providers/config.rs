@@ -52,12 +52,13 @@ pub(super) fn read(path: &Path) -> Result<Vec<Provider>, String> {
     for file in files {
         add(&file, &mut providers).map_err(|why| format!("{}: {why}", file.display()))?;
     }
-    match providers.is_empty() {
-        true => Err(format!(
+    if providers.is_empty() {
+        Err(format!(
             "{} configures no credential provider",
             path.display()
-        )),
-        false => Ok(providers),
+        ))
+    } else {
+        Ok(providers)
     }
 }
 

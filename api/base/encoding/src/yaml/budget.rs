@@ -37,12 +37,13 @@ impl Budget {
 
     pub(super) fn charge_copy(&self, bytes: usize, weight: usize) -> Result<(), String> {
         self.copied_bytes.set(self.copied_bytes.get() + bytes);
-        let charged = match self.copied_bytes.get() <= MAX_ALIAS_BYTES {
-            true => self.weight.charge(weight),
-            false => Err(format!(
+        let charged = if self.copied_bytes.get() <= MAX_ALIAS_BYTES {
+            self.weight.charge(weight)
+        } else {
+            Err(format!(
                 "anchors and aliases may copy {} MiB",
                 MAX_ALIAS_BYTES >> 20
-            )),
+            ))
         };
         charged.map_err(|why| format!("yaml: document contains excessive aliasing: {why}"))
     }

@@ -43,7 +43,7 @@ impl Error {
 fn place(path: &str) -> &str {
     match path {
         "" => "the top level",
-        path => path.strip_prefix('.').unwrap_or(path),
+        path => path.trim_prefix('.'),
     }
 }
 

@@ -148,7 +148,7 @@ pub(super) fn not_a_string(text: &str) -> Option<Node> {
 
 /// An integer with Go's prefixes: `0x`, `0o`, `0b`, or a leading 0 for octal.
 fn integer(text: &str) -> Option<Value> {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let (radix, digits) = match unsigned.as_bytes() {
         [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
         [b'0', b'o' | b'O', ..] => (8, &unsigned[2..]),
@@ -160,9 +160,10 @@ fn integer(text: &str) -> Option<Value> {
         return None;
     }
     let magnitude = u64::from_str_radix(digits, radix).ok()?;
-    match text.starts_with('-') {
-        true => i64::try_from(-i128::from(magnitude)).ok().map(Value::from),
-        false => Some(magnitude.into()),
+    if text.starts_with('-') {
+        i64::try_from(-i128::from(magnitude)).ok().map(Value::from)
+    } else {
+        Some(magnitude.into())
     }
 }
 

@@ -105,11 +105,12 @@ fn escape(cursor: &mut Cursor<'_>) -> Result<char, String> {
     let is_pair = cursor.is_in_file()
         && (0xd800..0xdc00).contains(&code)
         && [cursor.peek(), cursor.ahead(1)] == *b"\\u";
-    let found = match is_pair {
-        true => char::decode_utf16([code as u16, escaped_code(cursor)? as u16])
+    let found = if is_pair {
+        char::decode_utf16([code as u16, escaped_code(cursor)? as u16])
             .next()
-            .and_then(Result::ok),
-        false => char::from_u32(code),
+            .and_then(Result::ok)
+    } else {
+        char::from_u32(code)
     };
     found.ok_or_else(|| cursor.error("found invalid Unicode character escape code"))
 }

@@ -94,9 +94,12 @@ impl Rule {
     }
 
     pub fn has_url(&self, path: &str) -> bool {
-        self.urls.iter().any(|own| match own.ends_with('*') {
-            true => path.starts_with(own.trim_end_matches('*')),
-            false => own == path,
+        self.urls.iter().any(|own| {
+            if own.ends_with('*') {
+                path.starts_with(own.trim_end_matches('*'))
+            } else {
+                own == path
+            }
         })
     }
 }

@@ -15,10 +15,7 @@ impl Pod {
             "" => return None,
             "runtime/default" => ("RuntimeDefault", ""),
             "unconfined" => ("Unconfined", ""),
-            other => (
-                "Localhost",
-                other.strip_prefix("localhost/").unwrap_or(other),
-            ),
+            other => ("Localhost", other.trim_prefix("localhost/")),
         };
         Some(Profile {
             kind: kind.to_owned(),

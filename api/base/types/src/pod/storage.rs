@@ -125,9 +125,7 @@ pub fn nfs_claims_of(pod: &Value) -> Vec<String> {
     {
         return Vec::new();
     }
-    Pod::parse(pod)
-        .map(|pod| nfs_claims(&pod.spec))
-        .unwrap_or_default()
+    Pod::parse(pod).map_or_default(|pod| nfs_claims(&pod.spec))
 }
 
 /// Whether the pod has a claim or a StatefulSet's identity.

@@ -78,7 +78,7 @@ fn split(text: &str) -> Result<Parts<'_>, QuantityError> {
     };
     let suffix = rest;
     let (_, rest) = take(rest, |c| b"eEinumkKMGTP".contains(&c));
-    let rest = rest.strip_prefix(['-', '+']).unwrap_or(rest);
+    let rest = rest.trim_prefix(['-', '+']);
     let (_, rest) = take(rest, |c| c.is_ascii_digit());
     if !rest.is_empty() {
         return Err(QuantityError::Format);

@@ -211,9 +211,10 @@ impl PodResources {
             condition.r#type == "PodResizePending"
                 && condition.reason.as_deref() == Some("Infeasible")
         });
-        let mut held = match is_infeasible {
-            true => ResourceRequirements::default(),
-            false => container.declared(),
+        let mut held = if is_infeasible {
+            ResourceRequirements::default()
+        } else {
+            container.declared()
         };
         amounts::max(&mut held.requests, &actual.requests);
         amounts::max(&mut held.requests, allocated_resources);

@@ -227,9 +227,10 @@ impl Peers {
     }
 
     fn candidates(&self, view: &View) -> Vec<Key> {
-        let namespaces: Vec<Option<&str>> = match self.named_ports.is_empty() {
-            true => self.selectors.keys().map(|name| Some(&**name)).collect(),
-            false => vec![None],
+        let namespaces: Vec<Option<&str>> = if self.named_ports.is_empty() {
+            self.selectors.keys().map(|name| Some(&**name)).collect()
+        } else {
+            vec![None]
         };
         let pods = namespaces
             .into_iter()

@@ -99,9 +99,7 @@ impl Records {
     /// The pod's own node has its own gate.
     fn cause(&self, own_node: &str, pod: &ExclusivePod, now_ms: i64) -> Option<String> {
         let limit = |until_ms: Option<i64>| {
-            until_ms.map_or_else(String::new, |at| {
-                format!(", so this pod waits until {}", Time::from_ms(at))
-            })
+            until_ms.map_or_default(|at| format!(", so this pod waits until {}", Time::from_ms(at)))
         };
         let lasts = |until_ms: Option<i64>| until_ms.is_none_or(|at| now_ms < at);
         let known = needs(pod).filter_map(|it| self.predecessors.get(&(pod.namespace.clone(), it)));
@@ -147,7 +145,7 @@ struct Watched {
 impl Watched {
     /// `None` if nothing has changed.
     fn update(&mut self, records: &Records, now_ms: i64) -> Option<PodHold> {
-        let reason = records.cause(&self.node, &self.pod, now_ms).map_or_else(String::new, |cause| {
+        let reason = records.cause(&self.node, &self.pod, now_ms).map_or_default(|cause| {
             let command = stop_waiting_command(&self.pod.namespace, &self.pod.name, &self.hold.uid);
             format!("after the recovery, {cause}. Only if no other pod with its name or claims runs on any node: {command}")
         });

@@ -103,8 +103,7 @@ impl Kubelet {
             .replica()
             .view()
             .get(&key)
-            .map(|pod| pod.to_value())
-            .unwrap_or_default();
+            .map_or_default(|pod| pod.to_value());
         // An ended pod's address may be another's by now.
         let address = text(&pod["status"]["podIP"])
             .parse()
@@ -155,16 +154,15 @@ async fn connect_to(address: IpAddr, to: PodPort) -> Result<Box<dyn Connection>,
     let peer = SocketAddr::new(address, to.port as u16);
     let connecting = async {
         let stream: Box<dyn Connection> = Box::new(dial(peer).await?);
-        match to.tls {
-            true => {
-                https::secure(
-                    &https::unverified_connector(None)?,
-                    &address.to_string(),
-                    stream,
-                )
-                .await
-            }
-            false => Ok(stream),
+        if to.tls {
+            https::secure(
+                &https::unverified_connector(None)?,
+                &address.to_string(),
+                stream,
+            )
+            .await
+        } else {
+            Ok(stream)
         }
     };
     in_time(connecting).await.map_err(|why| {

@@ -15,9 +15,10 @@ use types::write::Operation;
 impl Writer {
     /// A mirror pod also answers to the uid of its static pod.
     fn is_own(&self, pod: &Object, uid: &str) -> bool {
-        match pod.uid().to_string() == uid {
-            true => pod.node == self.node,
-            false => self.mirrored_uid(pod).as_deref() == Some(uid),
+        if pod.uid().to_string() == uid {
+            pod.node == self.node
+        } else {
+            self.mirrored_uid(pod).as_deref() == Some(uid)
         }
     }
 

@@ -23,8 +23,7 @@ impl Writer {
             self.replica
                 .view()
                 .get(key)
-                .map(|it| it.to_value())
-                .unwrap_or_default()
+                .map_or_default(|it| it.to_value())
         };
         let (_, source) = projected(pod, "podCertificate")
             .nth(order.position as usize)

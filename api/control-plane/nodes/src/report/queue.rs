@@ -179,9 +179,10 @@ impl Reports {
                     PodReport::Gone(gone) => gone.uid.clone(),
                 };
                 if !pending.pods.contains_key(&uid) {
-                    match is_denied {
-                        true => drop(pending.denied.pods.insert(uid.clone())),
-                        false => pending.order.push_back(uid.clone()),
+                    if is_denied {
+                        pending.denied.pods.insert(uid.clone());
+                    } else {
+                        pending.order.push_back(uid.clone());
                     }
                     pending.pods.insert(uid, report);
                 }

@@ -50,9 +50,10 @@ impl Hub {
         let (outgoing, to_agent) = mpsc::channel(FRAME_QUEUE);
         let to_agent = ReceiverStream::new(to_agent).boxed();
         let held_here = self.sessions().contains_key(&request.node_name);
-        let incoming = match held_here {
-            true => self.tunnel_here(request, to_agent).await?,
-            false => self.tunnel_through_peer(request, to_agent).await?,
+        let incoming = if held_here {
+            self.tunnel_here(request, to_agent).await?
+        } else {
+            self.tunnel_through_peer(request, to_agent).await?
         };
         let (io, pumped) = tokio::io::duplex(CHUNK_BYTES);
         let held = permit.clone();

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 const QUEUED_EVENTS: usize = 10_000;
 const BATCH_EVENTS: usize = 1_000;
 /// How often an idle log is checked for files that have become too old.
-const IDLE_CHECK: Duration = Duration::from_secs(3_600);
+const IDLE_CHECK: Duration = Duration::from_hours(1);
 const DAY_S: u64 = 86_400;
 /// How often the file is opened, if others keep rotating it meanwhile.
 const MAX_OPENS: usize = 8;

@@ -12,7 +12,7 @@ use types::json::{items, text};
 /// A key that the issuer has withdrawn works for this long.
 const MAX_AGE: Duration = Duration::from_secs(300);
 /// The same while the issuer does not answer.
-const MAX_AGE_UNREACHABLE: Duration = Duration::from_secs(24 * 3_600);
+const MAX_AGE_UNREACHABLE: Duration = Duration::from_hours(24);
 /// Between two fetches, because anyone can send a token that names an unknown key.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -76,12 +76,13 @@ impl KeySet {
         }
         self.clone().refresh().await;
         let state = self.state().clone();
-        match state.is_within(MAX_AGE_UNREACHABLE) {
-            true => Ok(state.keys),
-            false => Err(format!(
+        if state.is_within(MAX_AGE_UNREACHABLE) {
+            Ok(state.keys)
+        } else {
+            Err(format!(
                 "failed to fetch the issuer's keys: {}",
                 state.error.unwrap_or_default()
-            )),
+            ))
         }
     }
 

@@ -86,9 +86,10 @@ impl TokenWebhook {
         let Review { status } =
             serde_json::from_slice(&answer).map_err(|_| "its answer is not a TokenReview")?;
         // A webhook that names no audiences vouches for the API server's own.
-        let mut valid_for = match status.audiences.is_empty() {
-            true => self.api_audiences.clone(),
-            false => status.audiences,
+        let mut valid_for = if status.audiences.is_empty() {
+            self.api_audiences.clone()
+        } else {
+            status.audiences
         };
         valid_for.retain(|audience| audiences.contains(audience));
         if !status.authenticated || (valid_for.is_empty() && !audiences.is_empty()) {
@@ -133,9 +134,10 @@ impl TokenWebhook {
 #[async_trait]
 impl TokenAuthenticator for TokenWebhook {
     async fn authenticate(&self, token: &str, audiences: &[String]) -> Result<Answer, TokenError> {
-        let audiences = match audiences.is_empty() {
-            true => &self.api_audiences,
-            false => audiences,
+        let audiences = if audiences.is_empty() {
+            &self.api_audiences
+        } else {
+            audiences
         };
         let review = json!({
             "kind": "TokenReview", "apiVersion": self.api_version, "metadata": {},

@@ -146,9 +146,10 @@ impl WebhookEntry {
             kube_config_file,
         } = &self.connection_info;
         one_of("connectionInfo.type", r#type, &["KubeConfigFile"])?;
-        let built = match kube_config_file.is_absolute() {
-            true => webhook(settings, kube_config_file),
-            false => Err("must be an absolute path".into()),
+        let built = if kube_config_file.is_absolute() {
+            webhook(settings, kube_config_file)
+        } else {
+            Err("must be an absolute path".into())
         };
         built.map_err(|why| format!("connectionInfo.kubeConfigFile: {why}"))
     }
@@ -195,12 +196,13 @@ fn ttl(
 }
 
 fn one_of(field: &str, value: &str, supported: &[&str]) -> Result<(), String> {
-    match supported.contains(&value) {
-        true => Ok(()),
-        false => Err(format!(
+    if supported.contains(&value) {
+        Ok(())
+    } else {
+        Err(format!(
             "{field}: {value:?} is not supported; use {}",
             supported.join(" or ")
-        )),
+        ))
     }
 }
 

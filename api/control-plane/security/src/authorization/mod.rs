@@ -39,11 +39,10 @@ pub(super) fn start(
             .filter(|one| !matches!(one, Authorizer::Webhook(_)));
         let types = Vec::from_iter(built_in.map(discriminant));
         let first = first.get_or_insert_with(|| types.clone());
-        match types.len() == first.len() && types.iter().all(|one| first.contains(one)) {
-            true => Ok(chain),
-            false => {
-                Err("authorizers: only webhooks can be added or removed without a restart".into())
-            }
+        if types.len() == first.len() && types.iter().all(|one| first.contains(one)) {
+            Ok(chain)
+        } else {
+            Err("authorizers: only webhooks can be added or removed without a restart".into())
         }
     })?;
     Ok(Authorizers::new(Box::new(move || reloaded.current())))

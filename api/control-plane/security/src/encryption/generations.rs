@@ -39,26 +39,23 @@ pub async fn mark_new_cluster(
 
 /// The leader's step in `State::Starting`. A majority is enough, because a new cluster may start with a member down.
 pub(super) async fn create_first(keeper: &Keeper, deadline: Instant) -> Result<(), String> {
-    let next = match keeper.config.has_key() {
-        true => {
-            // An offer that fails leaves an unused generation behind.
-            let members = peers::keys_of_all(keeper, 0).await;
-            let with_key = members.iter().filter(|member| member.newest_key.is_some());
-            if with_key.count() * 2 <= members.len() {
-                return Err("a majority of the members must be up and have the key".to_owned());
-            }
-            let (active, answers) = offer(keeper, 1).await?;
-            let voters = Vec::from_iter(answers.iter().filter(|answer| answer.is_voter));
-            let stored = voters.iter().filter(|answer| answer.result.is_ok()).count();
-            if stored * 2 <= voters.len() {
-                return Err(failures(&answers));
-            }
-            State::On(active)
+    let next = if keeper.config.has_key() {
+        // An offer that fails leaves an unused generation behind.
+        let members = peers::keys_of_all(keeper, 0).await;
+        let with_key = members.iter().filter(|member| member.newest_key.is_some());
+        if with_key.count() * 2 <= members.len() {
+            return Err("a majority of the members must be up and have the key".to_owned());
         }
-        false => {
-            tracing::warn!("this server has no key file and no KMS; Secrets are not encrypted");
-            State::Off
+        let (active, answers) = offer(keeper, 1).await?;
+        let voters = Vec::from_iter(answers.iter().filter(|answer| answer.is_voter));
+        let stored = voters.iter().filter(|answer| answer.result.is_ok()).count();
+        if stored * 2 <= voters.len() {
+            return Err(failures(&answers));
         }
+        State::On(active)
+    } else {
+        tracing::warn!("this server has no key file and no KMS; Secrets are not encrypted");
+        State::Off
     };
     let request = &mut request(&keeper.replica);
     let committed = commit(keeper, request, deadline, &State::Starting, &next).await;
@@ -159,12 +156,13 @@ async fn common_key(keeper: &Keeper, view: &View) -> Result<String, String> {
         };
         lacking.push(format!("{}: {why}", member.name));
     }
-    match lacking.is_empty() {
-        true => Ok(own),
-        false => Err(format!(
+    if lacking.is_empty() {
+        Ok(own)
+    } else {
+        Err(format!(
             "every member must have the key {own} as its newest; {}",
             lacking.join("; ")
-        )),
+        ))
     }
 }
 
@@ -196,11 +194,14 @@ async fn commit(
     before: &State,
     next: &State,
 ) -> Result<(), StatusError> {
-    let plan = |view: &View| match State::of(view) == *before {
-        true => Ok(Some(draft(view, next))),
-        false => Err(conflict(
-            "the keys were changed at the same time; try again",
-        )),
+    let plan = |view: &View| {
+        if State::of(view) == *before {
+            Ok(Some(draft(view, next)))
+        } else {
+            Err(conflict(
+                "the keys were changed at the same time; try again",
+            ))
+        }
     };
     server_write::hidden(&keeper.replica, request, deadline, plan).await?;
     let followed = keeper.follow().await;

@@ -109,9 +109,10 @@ async fn run(keeper: Arc<Keeper>) {
         }
         let is_starting =
             state == State::Starting || view.get(&Key::namespace_object("default")).is_none();
-        let pause = match is_starting && result.is_ok() {
-            true => STARTUP_INTERVAL,
-            false => INTERVAL,
+        let pause = if is_starting && result.is_ok() {
+            STARTUP_INTERVAL
+        } else {
+            INTERVAL
         };
         keeper.report(result);
         replica.tick(pause).await;

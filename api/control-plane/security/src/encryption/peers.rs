@@ -105,9 +105,10 @@ async fn ask_all(keeper: &Keeper, method: &'static str, body: Bytes) -> Vec<Answ
     let (status, body) = (keeper.replica.node().status(), &body);
     let own_id = status.id;
     let asks = status.members.iter().map(|member| async move {
-        let result = match member.peer.id == own_id {
-            true => answer(keeper, method, body).await,
-            false => ask(keeper, &member.peer, method, body.clone(), CALL_TIMEOUT).await,
+        let result = if member.peer.id == own_id {
+            answer(keeper, method, body).await
+        } else {
+            ask(keeper, &member.peer, method, body.clone(), CALL_TIMEOUT).await
         };
         Answer {
             name: member.peer.name.clone(),

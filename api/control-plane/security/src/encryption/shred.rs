@@ -119,9 +119,10 @@ fn count_versions(keeper: &Keeper, key: &Key) -> Result<(usize, usize), StatusEr
             .filter_map(|version| version.after.as_ref())
             .chain(oldest.as_ref().filter(|_| is_last))
         {
-            match is_sealed(version) {
-                true => encrypted += 1,
-                false => unencrypted += 1,
+            if is_sealed(version) {
+                encrypted += 1;
+            } else {
+                unencrypted += 1;
             }
         }
         before = page.last().map(|version| version.revision);

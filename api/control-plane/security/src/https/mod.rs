@@ -30,11 +30,12 @@ pub struct ClientIdentity {
 /// An empty `ca_pem` stands for the system's trust roots.
 pub fn connector(ca_pem: &[u8], identity: Option<&ClientIdentity>) -> Result<TlsConnector, String> {
     static SYSTEM_ROOTS: OnceLock<Vec<CertificateDer<'static>>> = OnceLock::new();
-    let roots = match ca_pem.is_empty() {
-        true => SYSTEM_ROOTS
+    let roots = if ca_pem.is_empty() {
+        SYSTEM_ROOTS
             .get_or_init(|| rustls_native_certs::load_native_certs().certs)
-            .clone(),
-        false => certificates(ca_pem),
+            .clone()
+    } else {
+        certificates(ca_pem)
     };
     connector_with(
         verifier::new(roots, Arc::new(default_provider()))?,

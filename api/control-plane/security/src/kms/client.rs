@@ -118,7 +118,7 @@ fn wrapped(answer: EncryptResponse) -> Result<WrappedKey, String> {
     check_length("ciphertext", answer.ciphertext.len(), CIPHERTEXT_BYTES_MAX)?;
     let mut bytes = 0;
     for (name, value) in &answer.annotations {
-        let domain = name.strip_suffix('.').unwrap_or(name);
+        let domain = name.trim_suffix('.');
         if !domain.contains('.') || !types::names::subdomain(domain).is_empty() {
             return Err(format!(
                 "its annotation {name:?} is not a fully qualified domain name"
@@ -139,9 +139,10 @@ fn wrapped(answer: EncryptResponse) -> Result<WrappedKey, String> {
 }
 
 fn check_length(what: &str, bytes: usize, max: usize) -> Result<(), String> {
-    match (1..=max).contains(&bytes) {
-        true => Ok(()),
-        false => Err(format!("its {what} has {bytes} bytes, not 1 to {max}")),
+    if (1..=max).contains(&bytes) {
+        Ok(())
+    } else {
+        Err(format!("its {what} has {bytes} bytes, not 1 to {max}"))
     }
 }
 

@@ -42,7 +42,7 @@ impl WebhookUsers {
 
 /// A name without a port is for port 443.
 fn names(authority: &str) -> Vec<String> {
-    let host = authority.strip_suffix(":443").unwrap_or(authority);
+    let host = authority.trim_suffix(":443");
     let has_port = host.contains(':') && !host.ends_with(']');
     let mut names = Vec::new();
     for target in (!has_port)

@@ -115,9 +115,10 @@ impl RevocationList {
         if self.all.is_empty() {
             return None;
         }
-        let name = match certificate.is_server {
-            true => Target::Server(certificate.name.clone()),
-            false => Target::User(certificate.name.clone()),
+        let name = if certificate.is_server {
+            Target::Server(certificate.name.clone())
+        } else {
+            Target::User(certificate.name.clone())
         };
         let candidates = [
             self.of_key(&certificate.key),

@@ -37,9 +37,10 @@ pub(super) fn rights(spec: &Value) -> Vec<(&'static str, &'static str)> {
     if Signer::of(spec) != Some(Signer::NodeClient) || Signer::NodeClient.validate(spec).is_err() {
         return Vec::new();
     }
-    match policy::common_name(spec).is_some_and(|name| spec["username"] == name) {
-        true => vec![SELF_NODE_CLIENT, NODE_CLIENT],
-        false => vec![NODE_CLIENT],
+    if policy::common_name(spec).is_some_and(|name| spec["username"] == name) {
+        vec![SELF_NODE_CLIENT, NODE_CLIENT]
+    } else {
+        vec![NODE_CLIENT]
     }
 }
 

@@ -25,9 +25,10 @@ pub(super) fn delete_at(
     };
     let certificate = STANDARD.decode(text(&status["certificate"]));
     let certificate = certificate.unwrap_or_default();
-    let approved_ms = match certificate.is_empty() {
-        true => WAITING_MS,
-        false => FINISHED_MS,
+    let approved_ms = if certificate.is_empty() {
+        WAITING_MS
+    } else {
+        FINISHED_MS
     };
     let expiry = authority::ends_s(&certificate).ok().map(Time::from_s);
     let is_pending = items(&status["conditions"]).is_empty();

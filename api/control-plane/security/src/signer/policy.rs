@@ -137,11 +137,12 @@ fn validate_client(groups: &[&str], usages: &[&str]) -> Result<(), String> {
     if let Some(usage) = usages.iter().find(|usage| !allowed.contains(usage)) {
         return Err(format!("invalid usage for client certificate: {usage}"));
     }
-    match usages.contains(&CLIENT_AUTH) {
-        true => Ok(()),
-        false => Err(format!(
+    if usages.contains(&CLIENT_AUTH) {
+        Ok(())
+    } else {
+        Err(format!(
             "missing required usage for client certificate: {CLIENT_AUTH}"
-        )),
+        ))
     }
 }
 

@@ -103,9 +103,10 @@ impl Signers {
         };
         let owners = owners.get_or_init(|| self.owners()).await;
         let record = Record::read(&self.api.registry().replica().view(), &node);
-        let requester = match spec["username"] == format!("{NODE_USER_PREFIX}{node}") {
-            true => Verdict::Own,
-            false => Verdict::NeedsApproval(format!("node {node} did not make this request")),
+        let requester = if spec["username"] == format!("{NODE_USER_PREFIX}{node}") {
+            Verdict::Own
+        } else {
+            Verdict::NeedsApproval(format!("node {node} did not make this request"))
         };
         hosts
             .iter()

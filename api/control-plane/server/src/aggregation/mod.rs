@@ -71,9 +71,10 @@ impl ServiceConnector for Connector {
         };
         let route = Route::find(&self.replica, &address)?;
         let identity = self.credentials.identity()?;
-        let connector = match service.skips_verification {
-            true => https::unverified_connector(Some(&identity))?,
-            false => https::connector(&service.ca_bundle, Some(&identity))?,
+        let connector = if service.skips_verification {
+            https::unverified_connector(Some(&identity))?
+        } else {
+            https::connector(&service.ca_bundle, Some(&identity))?
         };
         let endpoints = Vec::from_iter(
             route

@@ -168,9 +168,10 @@ impl Loopback {
 
     /// Connecting a UDP socket chooses a source address and sends nothing.
     fn primary_address(self) -> Option<IpAddr> {
-        let any = match self.is_ipv6() {
-            true => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-            false => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        let any = if self.is_ipv6() {
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED)
+        } else {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED)
         };
         let socket = UdpSocket::bind((any, 0)).ok()?;
         socket.connect((self.elsewhere?, 443)).ok()?;

@@ -28,9 +28,10 @@ pub(super) fn writes(view: &View, servers: &Servers, ipv6: bool) -> Vec<(Key, Op
     };
     let mut wanted = BTreeMap::new();
     for (port, live) in servers {
-        let name = match port == main_port {
-            true => SERVICE.to_owned(),
-            false => format!("{SERVICE}-{port}"),
+        let name = if port == main_port {
+            SERVICE.to_owned()
+        } else {
+            format!("{SERVICE}-{port}")
         };
         wanted.insert(Key::new(RESOURCE, NAMESPACE, name), (*port, live));
     }
@@ -80,9 +81,10 @@ fn updated(
     slice["metadata"]["labels"][MANAGED_LABEL] = json!(MANAGER);
     slice["addressType"] = json!(if ipv6 { "IPv6" } else { "IPv4" });
     let endpoint = |ip| json!({"addresses": [ip], "conditions": {"ready": true}});
-    slice["endpoints"] = match live.is_empty() {
-        true => Value::Null,
-        false => live.iter().map(endpoint).collect(),
+    slice["endpoints"] = if live.is_empty() {
+        Value::Null
+    } else {
+        live.iter().map(endpoint).collect()
     };
     slice["ports"] = json!([{"name": "https", "protocol": "TCP", "port": port}]);
     (stored.as_ref() != Some(&slice)).then_some(slice)

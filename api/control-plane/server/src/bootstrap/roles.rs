@@ -38,8 +38,9 @@ pub(super) async fn reconcile(registry: &Registry, scope: Scope) -> Result<(), W
     server_write::objects(registry, &mut planner).await?;
     // Creates the bindings that the first pass has deleted.
     let view = registry.replica().view();
-    match objects.iter().all(|(key, _)| view.get(key).is_some()) {
-        true => Ok(()),
-        false => server_write::objects(registry, &mut planner).await,
+    if objects.iter().all(|(key, _)| view.get(key).is_some()) {
+        Ok(())
+    } else {
+        server_write::objects(registry, &mut planner).await
     }
 }

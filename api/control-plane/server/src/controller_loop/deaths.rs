@@ -74,8 +74,7 @@ impl Death {
         let before = view.get(&key);
         let mut deaths = before
             .and_then(|it| Record::read(it))
-            .map(|record| record.deaths)
-            .unwrap_or_default();
+            .map_or_default(|record| record.deaths);
         let own = deaths.entry(self.reconciler.clone()).or_default();
         *own = own.and_another(self.version, clock_ms);
         while self.is_hang && own.set_aside_until(self.version, clock_ms).is_none() {

@@ -139,7 +139,7 @@ impl Term {
                 times.push(Instant::now());
                 metrics.decided(
                     &outcome,
-                    &Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0])),
+                    &Vec::from_iter(times.array_windows().map(|&[start, end]| end - start)),
                     &own_world,
                 );
                 metrics.count_queue(&mut queue, &reconcilers);

@@ -55,10 +55,12 @@ impl Allowance {
         let fields = headers.iter();
         let fields = fields.map(|(name, value)| name.as_str().len() + value.len());
         let head = uri.path().len() + uri.query().map_or(0, str::len) + fields.sum::<usize>();
-        let least = match headers.contains_key(header::AUTHORIZATION) {
-            true => TOKEN_REQUEST_BYTES_MIN,
-            false if head <= HEAD_BYTES_MAX || self.has_user.load(Relaxed) => HEAD_BYTES_MAX,
-            false => return Err(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE),
+        let least = if headers.contains_key(header::AUTHORIZATION) {
+            TOKEN_REQUEST_BYTES_MIN
+        } else if head <= HEAD_BYTES_MAX || self.has_user.load(Relaxed) {
+            HEAD_BYTES_MAX
+        } else {
+            return Err(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
         };
         let cost = u32::try_from(head.max(least)).unwrap_or(u32::MAX);
         let permit = self.pending.clone().try_acquire_many_owned(cost).ok();
@@ -110,9 +112,10 @@ mod tests {
 
     fn request(token: bool, padding: usize) -> Request<()> {
         let request = Request::get(format!("/?{}", "a".repeat(padding)));
-        let request = match token {
-            true => request.header(header::AUTHORIZATION, "Bearer a"),
-            false => request,
+        let request = if token {
+            request.header(header::AUTHORIZATION, "Bearer a")
+        } else {
+            request
         };
         request.body(()).unwrap()
     }

@@ -61,9 +61,10 @@ pub(super) async fn serve(
     let (peer, replica) = (client.peer.clone(), listener.services.replica.clone());
     let certificate = client.caller.certificate.as_deref();
     let is_member = peer.is_some() || certificate.is_some_and(is_agent);
-    let drain = match is_member {
-        true => Drain::default(),
-        false => listener.services.drain.clone(),
+    let drain = if is_member {
+        Drain::default()
+    } else {
+        listener.services.drain.clone()
     };
     let local = stream.get_ref().0.get_ref().local_addr().ok();
     let draining = drain.token(local.map(|local| local.ip().to_canonical()));

@@ -38,9 +38,10 @@ impl Peer {
     }
 
     pub fn identity(&self) -> PeerIdentity {
-        let name = match self.is_replaced {
-            true => format!("the former {}", self.name),
-            false => self.name.clone(),
+        let name = if self.is_replaced {
+            format!("the former {}", self.name)
+        } else {
+            self.name.clone()
         };
         PeerIdentity { name }
     }

@@ -69,9 +69,10 @@ pub async fn apply(api: Arc<ApiState>, file: Manifest, is_stale: bool) -> Result
         }
         record.note(&own, &digest);
         let (unchanged, mut changes) = record.write(&view, &name, &members);
-        let (request, intent) = match object_changes.is_empty() {
-            true => (&mut as_server, record_intent("record", &name)),
-            false => (&mut as_file, manifest.intent()),
+        let (request, intent) = if object_changes.is_empty() {
+            (&mut as_server, record_intent("record", &name))
+        } else {
+            (&mut as_file, manifest.intent())
         };
         expectations.push(unchanged);
         changes.append(&mut object_changes);

@@ -65,7 +65,7 @@ pub fn list(root: &Path) -> BTreeMap<String, Entry> {
             break;
         }
         let Some(entry) = entry else { continue };
-        let path = path.strip_prefix(root).unwrap_or(path);
+        let path = path.trim_prefix(root);
         match path.to_str().filter(|name| is_valid_name(name)) {
             Some(name) => entries.insert(name.to_owned(), entry),
             None => {

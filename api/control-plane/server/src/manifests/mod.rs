@@ -102,9 +102,10 @@ pub async fn run(api: Api, root: PathBuf, data_dir: PathBuf, metrics: Metrics) {
         watcher.compare();
         metrics.set(&watcher.states());
         // A failed file may have waited for one that was just applied.
-        match has_applied {
-            true => watcher.retry_all(),
-            false => watcher.report().await,
+        if has_applied {
+            watcher.retry_all()
+        } else {
+            watcher.report().await
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -263,9 +264,10 @@ impl Watcher {
                 let since = superseded
                     .take()
                     .map_or_else(Instant::now, |(since, _)| since);
-                match record.is_superseded(digest) {
-                    true => *superseded = Some((since, record.applied_by)),
-                    false => file.reports = Reports::default(),
+                if record.is_superseded(digest) {
+                    *superseded = Some((since, record.applied_by));
+                } else {
+                    file.reports = Reports::default();
                 }
             }
         }

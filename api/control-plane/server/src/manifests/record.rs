@@ -99,9 +99,10 @@ impl Record {
             let oldest = view.list(RESOURCE, None).min_by_key(|it| it.revision());
             changes.extend(oldest.map(|it| stored::remove(it.key.clone())));
         }
-        changes.push(match self.copies.is_empty() {
-            true => stored::remove(key.clone()),
-            false => stored::put(key.clone(), "Manifest", &self),
+        changes.push(if self.copies.is_empty() {
+            stored::remove(key.clone())
+        } else {
+            stored::put(key.clone(), "Manifest", &self)
         });
         (stored::unchanged(view, key), changes)
     }

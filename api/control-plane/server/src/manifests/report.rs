@@ -12,7 +12,7 @@ use types::write::Operation;
 const NAMESPACE: &str = "kube-system";
 const COMPONENT: &str = "manifests";
 /// Events expire after an hour, so that of a lasting problem is renewed.
-const RENEW_AFTER: Duration = Duration::from_secs(30 * 60);
+const RENEW_AFTER: Duration = Duration::from_mins(30);
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// Different messages that are logged for one version of a file. A webhook's message may differ at each attempt.
 const MAX_MESSAGES: usize = 5;

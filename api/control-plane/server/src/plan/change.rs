@@ -108,13 +108,14 @@ pub(super) async fn apply(
 }
 
 fn append(call: &RequestContext, sandbox: &mut Sandbox, draft: Draft) -> Result<(), StatusError> {
-    match draft.command.changes().is_empty()
+    if draft.command.changes().is_empty()
         || sandbox.append(vec![(call.request().actor, draft)]) == 1
     {
-        true => Ok(()),
-        false => Err(StatusError::bad_request(
+        Ok(())
+    } else {
+        Err(StatusError::bad_request(
             "the changes conflict with each other; plan them one at a time",
-        )),
+        ))
     }
 }
 

@@ -32,9 +32,10 @@ pub(super) fn of(
         || record.written.iter().any(|it| {
             it.namespace.is_empty() || [SERVICES, NETWORK_POLICIES].contains(&&*it.resource)
         });
-    let namespaces = match reaches_others && viewer.sees(&Key::new("pods", "", "")) {
-        true => BTreeSet::from([""]),
-        false => record
+    let namespaces = if reaches_others && viewer.sees(&Key::new("pods", "", "")) {
+        BTreeSet::from([""])
+    } else {
+        record
             .written
             .iter()
             .map(|it| {
@@ -44,7 +45,7 @@ pub(super) fn of(
                     &*it.namespace
                 }
             })
-            .collect(),
+            .collect()
     };
     let scene = Scene {
         reader,

@@ -164,9 +164,10 @@ fn namespaces(
 
 fn key_of(call: &RequestContext, target: &protocol::PlanTarget) -> Key {
     let kind = call.catalog.by_resource(&target.resource);
-    match kind.is_none_or(|kind| kind.namespaced) {
-        true => Key::new(&target.resource, &target.namespace, &target.name),
-        false => Key::new(&target.resource, "", &target.name),
+    if kind.is_none_or(|kind| kind.namespaced) {
+        Key::new(&target.resource, &target.namespace, &target.name)
+    } else {
+        Key::new(&target.resource, "", &target.name)
     }
 }
 

@@ -34,9 +34,10 @@ pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, revision: u
             names.insert(format!("the autoscaler of {key}"));
         }
         if let Some(pod) = cached.pod().filter(|pod| pod.node.is_none()) {
-            names.insert(match scheduler::handles(world, &pod.scheduler) {
-                true => "any node autoscaler".to_owned(),
-                false => format!("the scheduler {}", pod.scheduler),
+            names.insert(if scheduler::handles(world, &pod.scheduler) {
+                "any node autoscaler".to_owned()
+            } else {
+                format!("the scheduler {}", pod.scheduler)
             });
         }
         if cached.object.is_terminating() && sandbox.world.get(key).is_some() {

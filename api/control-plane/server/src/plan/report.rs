@@ -172,14 +172,15 @@ impl<'a> Report<'a> {
             if let (Some((cached, _)), None) = (old, same) {
                 let owner = &workload(before, cached).object.key;
                 self.plan.counts.stopped += 1;
-                match self.sandbox.record.preempted.contains(key) {
-                    true => self.add_pod(
+                if self.sandbox.record.preempted.contains(key) {
+                    self.add_pod(
                         Consequence::Preempted,
                         key,
                         owner,
                         "for a pod of higher priority",
-                    ),
-                    false => by_owner.entry(owner).or_default()[0].push(key),
+                    )
+                } else {
+                    by_owner.entry(owner).or_default()[0].push(key)
                 }
             }
             let Some((cached, pod)) = new else { continue };
@@ -230,15 +231,17 @@ impl<'a> Report<'a> {
                     .pod(key)
                     .and_then(|(_, pod)| pod.node.as_ref())
                     .is_some_and(|node| !is_ready(after, node));
-                match position < started.len() {
-                    true => self.add_pod(Consequence::Restarted, key, owner, ""),
-                    false if is_stuck => self.add_pod(
+                if position < started.len() {
+                    self.add_pod(Consequence::Restarted, key, owner, "")
+                } else if is_stuck {
+                    self.add_pod(
                         Consequence::Unreachable,
                         key,
                         owner,
                         "it is evicted from a lost node, and no replacement runs",
-                    ),
-                    false => self.add_pod(Consequence::Deleted, key, owner, ""),
+                    )
+                } else {
+                    self.add_pod(Consequence::Deleted, key, owner, "")
                 }
             }
             started
@@ -294,17 +297,18 @@ impl<'a> Report<'a> {
                     ));
                 }
             } else if had && self.sees(&service) {
-                self.plan.items.push(match has {
-                    true => item(
+                self.plan.items.push(if has {
+                    item(
                         Consequence::Interrupted,
                         &service,
                         "it has no ready endpoint until a new pod is ready",
-                    ),
-                    false => item(
+                    )
+                } else {
+                    item(
                         Consequence::NoEndpoints,
                         &service,
                         "it is left without a ready endpoint",
-                    ),
+                    )
                 });
             }
         }
@@ -314,8 +318,7 @@ impl<'a> Report<'a> {
         let before = self
             .before
             .get(endpoints)
-            .map(|it| it.object.to_value())
-            .unwrap_or_default();
+            .map_or_default(|it| it.object.to_value());
         let mut pods = diagnosis::status::addresses(&before, "addresses").map(|it| {
             Key::new(
                 "pods",

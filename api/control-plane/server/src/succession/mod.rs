@@ -127,9 +127,10 @@ impl Succession {
         if peers.is_empty() {
             return;
         }
-        let own = match self.has_taken_over() {
-            true => Greeting::of(&self.replica),
-            false => Greeting::of_copy(&self.replica),
+        let own = if self.has_taken_over() {
+            Greeting::of(&self.replica)
+        } else {
+            Greeting::of_copy(&self.replica)
         };
         let answers = join_all(
             peers

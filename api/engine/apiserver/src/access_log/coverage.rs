@@ -157,11 +157,13 @@ impl ServerCoverage {
 
     /// The time since `complete_until`, unless the server has just written it out.
     fn open_gap(&self, question: &AccessQuestion) -> Option<AccessGap> {
-        let to = match question.members.contains(&self.server) {
-            true if !self.is_off && question.flushed.contains(&self.server) => return None,
-            true => question.to.max(self.complete_until),
+        let to = if !question.members.contains(&self.server) {
             // It stopped, or was removed, before its next renewal.
-            false => self.renewed.plus_ms(RENEWAL_MS),
+            self.renewed.plus_ms(RENEWAL_MS)
+        } else if !self.is_off && question.flushed.contains(&self.server) {
+            return None;
+        } else {
+            question.to.max(self.complete_until)
         };
         Some(AccessGap {
             from: self.complete_until,

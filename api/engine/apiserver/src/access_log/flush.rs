@@ -18,12 +18,13 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Handles the RPC.
 pub async fn answer(log: &AccessLog) -> Result<Bytes, Refusal> {
-    match own(log).await {
-        true => Ok(Bytes::new()),
-        false => Err(Refusal::new(
+    if own(log).await {
+        Ok(Bytes::new())
+    } else {
+        Err(Refusal::new(
             RefusalCode::Unavailable,
             "the access records were not written in time",
-        )),
+        ))
     }
 }
 
@@ -31,12 +32,11 @@ pub async fn answer(log: &AccessLog) -> Result<Bytes, Refusal> {
 pub async fn all(log: &AccessLog, replica: &Replica) -> BTreeSet<String> {
     let node = replica.node();
     let flush = async |peer: Peer| {
-        let is_done = match peer.id == node.id() {
-            true => own(log).await,
-            false => {
-                let call = node.call(&peer, METHOD_FLUSH_ACCESSES, Bytes::new(), TIMEOUT);
-                call.await.is_ok()
-            }
+        let is_done = if peer.id == node.id() {
+            own(log).await
+        } else {
+            let call = node.call(&peer, METHOD_FLUSH_ACCESSES, Bytes::new(), TIMEOUT);
+            call.await.is_ok()
         };
         is_done.then_some(peer.name)
     };

@@ -63,9 +63,10 @@ impl OwnCoverage {
             return None;
         }
         let is_first = self.stored.replace(Instant::now()).is_none();
-        let detail = match self.start.is_off {
-            true => "the recording of accesses was turned off (--no-access-history)",
-            false => "the recording of accesses was turned on again",
+        let detail = if self.start.is_off {
+            "the recording of accesses was turned off (--no-access-history)"
+        } else {
+            "the recording of accesses was turned on again"
         };
         let has_changed = is_first && self.was_off != Some(self.start.is_off);
         has_changed.then(|| Unwritten::gap(name, detail, self.start.time))

@@ -15,7 +15,7 @@ const MAX_ENTRIES: usize = 30_000;
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 const GROWTH: u32 = 4;
 /// An access is forgotten once an interval of this length has had no repeat.
-const MAX_INTERVAL: Duration = Duration::from_secs(3_600);
+const MAX_INTERVAL: Duration = Duration::from_hours(1);
 const OVERFLOW: &str = "there were too many distinct accesses";
 const MAX_DETAIL_BYTES: usize = 1_024;
 

@@ -134,9 +134,10 @@ async fn run(
             }
         }
         if is_allowed() {
-            let room = match waiting.is_empty() {
-                true => BATCH_RECORDS.saturating_sub(queue.0.len()),
-                false => 0,
+            let room = if waiting.is_empty() {
+                BATCH_RECORDS.saturating_sub(queue.0.len())
+            } else {
+                0
             };
             let due = log.tally().take_due(Instant::now(), room);
             let mut is_written = queue.write(replica, due).await;

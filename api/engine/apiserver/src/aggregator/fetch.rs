@@ -129,9 +129,7 @@ impl Aggregator {
                 .header(header::HOST, service.authority())
                 .header(header::ACCEPT, "application/json")
                 .header(header::CONNECTION, "close")
-                .body(Full::<Bytes>::from(
-                    body.map(Value::to_string).unwrap_or_default(),
-                ))?;
+                .body(Full::<Bytes>::from(body.map_or_default(Value::to_string)))?;
             request.headers_mut().extend(identity_headers(user)?);
             let io = TokioIo::new(self.connect(service, "system:apiserver").await?);
             let (mut sender, connection) = hyper::client::conn::http1::handshake(io).await?;

@@ -54,9 +54,10 @@ impl Audit {
             let json = Bytes::from(event.to_value().to_string());
             return self.backends.iter().for_each(|it| it.send(json.clone()));
         }
-        match self.may_log() {
-            true => tracing::info!(event = %event.to_value(), "refused a request"),
-            false => self.counters.dropped(SERVER_LOG, "full", 1),
+        if self.may_log() {
+            tracing::info!(event = %event.to_value(), "refused a request")
+        } else {
+            self.counters.dropped(SERVER_LOG, "full", 1)
         }
     }
 

@@ -107,7 +107,7 @@ impl Rule {
             return Err("nonResourceURLs: not allowed beside resources or namespaces".to_owned());
         }
         for url in self.non_resource_urls.iter().filter(|url| *url != "*") {
-            if !url.starts_with('/') || url.strip_suffix('*').unwrap_or(url).contains('*') {
+            if !url.starts_with('/') || url.trim_suffix('*').contains('*') {
                 return Err(format!(
                     "nonResourceURLs: {url:?} must start with '/', and may have '*' only at its end"
                 ));

@@ -97,9 +97,10 @@ mod tests {
                 ..User::default()
             };
             let mut access = Access::to(verb, "", "", "", "");
-            match target.starts_with('/') {
-                true => access.path = target.into(),
-                false => access = Access::to(verb, "authorization.k8s.io", target, "", ""),
+            if target.starts_with('/') {
+                access.path = target.into();
+            } else {
+                access = Access::to(verb, "authorization.k8s.io", target, "", "");
             }
             let found = [&Policy::default(), &written].map(|policy| {
                 always_allows(&user, &access) || allows_before_defaults(policy, &user, &access)

@@ -119,9 +119,10 @@ impl Cursor {
             }
             let batch = watch.ready(MAX_BATCH).ok()?;
             for change in batch.into_iter().flat_map(|batch| batch.changes) {
-                match change.revision > view.revision {
-                    true => self.ahead.insert(change.key.clone()),
-                    false => changed.insert(change.key.clone()),
+                if change.revision > view.revision {
+                    self.ahead.insert(change.key.clone())
+                } else {
+                    changed.insert(change.key.clone())
                 };
             }
         }

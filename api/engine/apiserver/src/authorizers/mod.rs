@@ -64,12 +64,18 @@ impl Authorizers {
         let (chain, mut answers) = (self.chain(), Answers::new());
         let was_fresh = self.0.freshness.is_fresh();
         let verdict = self.ask(&chain, replica, user, access, &mut answers).await;
-        let need = match verdict.decision.is_allowed() {
-            _ if !verdict.reads_state => return Ok(verdict),
-            true if was_fresh || baseline::shows_no_objects(access) => return Ok(verdict),
-            true => Need::Recent,
-            false if !user.is_in(baseline::AUTHENTICATED) => return Ok(verdict),
-            false => Need::Current,
+        let need = if !verdict.reads_state {
+            return Ok(verdict);
+        } else if verdict.decision.is_allowed() {
+            if was_fresh || baseline::shows_no_objects(access) {
+                return Ok(verdict);
+            } else {
+                Need::Recent
+            }
+        } else if !user.is_in(baseline::AUTHENTICATED) {
+            return Ok(verdict);
+        } else {
+            Need::Current
         };
         Box::pin(self.0.freshness.confirm(replica, need)).await?;
         Ok(self.ask(&chain, replica, user, access, &mut answers).await)

@@ -20,14 +20,12 @@ pub(crate) fn actor(user: Option<&User>, headers: &HeaderMap, caller: &Caller) -
         user: user
             .map_or(authentication::ANONYMOUS, |user| user.name.as_str())
             .into(),
-        groups: user
-            .map(|user| {
-                user.groups
-                    .iter()
-                    .map(|group| group.as_str().into())
-                    .collect()
-            })
-            .unwrap_or_default(),
+        groups: user.map_or_default(|user| {
+            user.groups
+                .iter()
+                .map(|group| group.as_str().into())
+                .collect()
+        }),
         impersonator: user
             .and_then(|user| user.impersonator.as_deref())
             .map(Into::into),

@@ -170,9 +170,10 @@ fn bearer_token(headers: &HeaderMap) -> Result<Option<String>, &'static str> {
 
 /// Adds `system:authenticated`, unless the user is declared not to be.
 pub(super) fn with_default_group(mut user: User) -> User {
-    let group = match user.name == ANONYMOUS || user.is_in(UNAUTHENTICATED) {
-        true => UNAUTHENTICATED,
-        false => AUTHENTICATED,
+    let group = if user.name == ANONYMOUS || user.is_in(UNAUTHENTICATED) {
+        UNAUTHENTICATED
+    } else {
+        AUTHENTICATED
     };
     if !user.is_in(group) {
         user.groups.push(group.to_owned());

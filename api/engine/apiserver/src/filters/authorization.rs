@@ -116,9 +116,10 @@ pub async fn authorize_confirmed(
 }
 
 fn require(user: &User, asked: &Access, decision: &Decision) -> Result<(), StatusError> {
-    match decision.is_allowed() {
-        true => Ok(()),
-        false => Err(forbidden(user, asked, decision)),
+    if decision.is_allowed() {
+        Ok(())
+    } else {
+        Err(forbidden(user, asked, decision))
     }
 }
 

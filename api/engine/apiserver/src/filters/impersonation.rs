@@ -50,9 +50,12 @@ pub(super) fn requested(headers: &HeaderMap) -> Result<Option<User>, StatusError
 
 /// As Go's `%#v` prints a user.
 fn go_syntax(user: &User) -> String {
-    let literal = |items: Vec<String>| match items.is_empty() {
-        true => "(nil)".to_owned(),
-        false => format!("{{{}}}", items.join(", ")),
+    let literal = |items: Vec<String>| {
+        if items.is_empty() {
+            "(nil)".to_owned()
+        } else {
+            format!("{{{}}}", items.join(", "))
+        }
     };
     let list = |texts: &[String]| literal(texts.iter().map(|text| go_quote(text)).collect());
     let extra = user.extra.iter();

@@ -90,9 +90,10 @@ pub(crate) async fn check_page(
     let view = call.replica().view();
     let mut objects = objects.iter();
     let are_current = objects.all(|object| is_current(&view, &object.key, object.revision()));
-    match are_current || may(call, &access).await {
-        true => Ok(()),
-        false => Err(expired()),
+    if are_current || may(call, &access).await {
+        Ok(())
+    } else {
+        Err(expired())
     }
 }
 
@@ -170,9 +171,10 @@ async fn unreadable(call: &RequestContext, target: &Target, from: u64) -> Predec
 
 /// A Namespace counts as being in itself.
 pub(super) fn namespace_of(target: &Target) -> &str {
-    match target.kind.group.is_empty() && target.kind.plural == "namespaces" {
-        true => &target.name,
-        false => &target.namespace,
+    if target.kind.group.is_empty() && target.kind.plural == "namespaces" {
+        &target.name
+    } else {
+        &target.namespace
     }
 }
 

@@ -137,6 +137,6 @@ impl Waits {
     }
 
     pub fn total(&self) -> Duration {
-        self.0.lock().map(|waits| waits.0).unwrap_or_default()
+        self.0.lock().map_or_default(|waits| waits.0)
     }
 }

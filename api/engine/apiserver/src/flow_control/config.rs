@@ -136,9 +136,10 @@ fn rule_matches(rule: &Value, user: &User, request: &Access) -> bool {
     let any =
         |field: &str, matches: &dyn Fn(&Value) -> bool| items(&rule[field]).iter().any(matches);
     any("subjects", &|subject| subject_matches(subject, user))
-        && match request.path.is_empty() {
-            true => any("resourceRules", &|rule| resource_matches(rule, request)),
-            false => any("nonResourceRules", &|rule| url_matches(rule, request)),
+        && if request.path.is_empty() {
+            any("resourceRules", &|rule| resource_matches(rule, request))
+        } else {
+            any("nonResourceRules", &|rule| url_matches(rule, request))
         }
 }
 

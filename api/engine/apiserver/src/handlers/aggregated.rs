@@ -51,7 +51,7 @@ fn group_version(info: &RequestInfo) -> Option<(&str, &str)> {
     if let Some(path) = &info.resource {
         return Some((&path.group, &path.version));
     }
-    let path = info.path.strip_prefix("/openapi/v3").unwrap_or(&info.path);
+    let path = info.path.trim_prefix("/openapi/v3");
     let path = path.strip_prefix("/apis/")?.trim_end_matches('/');
     path.split_once('/')
         .filter(|(_, version)| !version.contains('/'))
@@ -139,7 +139,7 @@ fn check(
 
 /// Whether the extension server will split the path as the authorizers saw it.
 fn is_unambiguous(path: &str) -> bool {
-    let segments = path.strip_suffix('/').unwrap_or(path).split('/').skip(1);
+    let segments = path.trim_suffix('/').split('/').skip(1);
     let mut segments = segments.map(|segment| decode(segment, false));
     segments.all(|segment| !matches!(&*segment, "" | "." | "..") && !segment.contains('/'))
 }

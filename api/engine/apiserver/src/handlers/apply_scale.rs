@@ -40,9 +40,10 @@ pub(super) async fn serve(
             now,
             validation: options.validation,
         };
-        let mut new = match has_count {
-            true => merge(kind, Some(old), config.as_bytes(), how)?.0,
-            false => old.clone(),
+        let mut new = if has_count {
+            merge(kind, Some(old), config.as_bytes(), how)?.0
+        } else {
+            old.clone()
         };
         take_from(&sent["metadata"], &mut new["metadata"], "resourceVersion");
         let manager = options.manager.as_str().into();

@@ -115,7 +115,7 @@ async fn stream(
         return Ok(Reply::relayed(response));
     }
     let text = Limited::new(response.into_body(), REFUSAL_BYTES_MAX).collect();
-    let text = text.await.map(|text| text.to_bytes()).unwrap_or_default();
+    let text = text.await.map_or_default(|text| text.to_bytes());
     let text = String::from_utf8_lossy(&text).trim().to_owned();
     Err(log::refusal(if code >= 400 { code } else { 500 }, text))
 }

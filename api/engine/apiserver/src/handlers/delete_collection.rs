@@ -53,10 +53,11 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         .map(|object| weight::of_json(&object.bytes))
         .max()
         .unwrap_or(1);
-    let at_once = match call.requester.has_webhook() {
+    let at_once = if call.requester.has_webhook() {
         // The deletions share the requester, whose open questions must belong to one write.
-        true => 1,
-        false => (WEIGHT_AT_ONCE / heaviest.max(1)).clamp(1, AT_ONCE),
+        1
+    } else {
+        (WEIGHT_AT_ONCE / heaviest.max(1)).clamp(1, AT_ONCE)
     };
     futures::stream::iter(deletions)
         .buffered(at_once)

@@ -31,7 +31,7 @@ pub fn names(view: &View, now: Time) -> BTreeSet<Text> {
     let stepped_ms = record.map_or(0, |record| calendar.stepped_since_ms(record.revision()));
     let record = record.and_then(|record| stored::spec::<FormerNodes>(record));
     let record = record.filter(|record| now.ms() < record.until_ms + stepped_ms);
-    record.map(|record| record.names).unwrap_or_default()
+    record.map_or_default(|record| record.names)
 }
 
 /// The record of a restore that drops these Nodes at `now`.

@@ -152,9 +152,10 @@ impl Registry {
     /// At least as new as those that `env` was made with. If they are newer, its version is outdated and the proposal will fail.
     pub(super) fn webhooks(&self, env: &Environment) -> Arc<WebhookSet> {
         // A restore was admitted once, and a webhook's own pod may be what it brings back.
-        match env.dynamic.has_webhooks && env.origin != Origin::Restore {
-            true => self.0.configured.get(&self.view()).webhooks.clone(),
-            false => Arc::default(),
+        if env.dynamic.has_webhooks && env.origin != Origin::Restore {
+            self.0.configured.get(&self.view()).webhooks.clone()
+        } else {
+            Arc::default()
         }
     }
 

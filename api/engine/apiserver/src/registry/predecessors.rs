@@ -65,11 +65,10 @@ impl Predecessors {
                 _ if index == 0 => 0,
                 _ => continue,
             };
-            match own.is_some_and(|own| (start..end).contains(&own)) {
-                true => {
-                    own = source(change, &changes[..index], cluster).filter(|at| *at >= known_from)
-                }
-                false => others.push(start..end),
+            if own.is_some_and(|own| (start..end).contains(&own)) {
+                own = source(change, &changes[..index], cluster).filter(|at| *at >= known_from)
+            } else {
+                others.push(start..end)
             }
             end = start;
         }

@@ -135,9 +135,10 @@ impl Rounds {
 impl Reviewer<'_> {
     /// Whether any rule names such a request in the mutating or the validating phase.
     pub fn names(&self, subject: (&Kind, &str, Operation), is_mutating: bool) -> bool {
-        let webhooks = match is_mutating {
-            true => &self.webhooks.mutating,
-            false => &self.webhooks.validating,
+        let webhooks = if is_mutating {
+            &self.webhooks.mutating
+        } else {
+            &self.webhooks.validating
         };
         let policies = self.env.dynamic.policies.as_ref();
         any_names(webhooks, subject)

@@ -46,9 +46,10 @@ struct Caller {
 impl Registry {
     /// `kind` with a way to its conversion webhook, for one request. A watch has no deadline. `is_optional`: see [`Conversions`].
     pub fn converting(&self, kind: &Kind, deadline: Option<Instant>, is_optional: bool) -> Kind {
-        match kind.calls_webhook() {
-            true => self.with_conversions(kind, deadline, is_optional),
-            false => kind.clone(),
+        if kind.calls_webhook() {
+            self.with_conversions(kind, deadline, is_optional)
+        } else {
+            kind.clone()
         }
     }
 

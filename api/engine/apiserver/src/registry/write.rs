@@ -286,7 +286,7 @@ impl Registry {
 
             answers.begin_write(index);
             let admitted = self.admit(&mut transaction, write, mode, answers).await;
-            writer.deadline += started.map(|started| started.elapsed()).unwrap_or_default();
+            writer.deadline += started.map_or_default(|started| started.elapsed());
             match admitted? {
                 Some(one) => written.push(one),
                 None => return Ok(None),

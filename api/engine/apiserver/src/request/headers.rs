@@ -7,6 +7,5 @@ use http::header::AsHeaderName;
 pub fn text(headers: &HeaderMap, name: impl AsHeaderName) -> String {
     headers
         .get(name)
-        .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
-        .unwrap_or_default()
+        .map_or_default(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
 }

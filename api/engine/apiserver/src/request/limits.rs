@@ -106,9 +106,10 @@ pub(crate) async fn read_body(
                     read.extend_from_slice(&piece);
                     continue;
                 }
-                refusal = Some(match bytes <= limit {
-                    true => memory::exhausted(),
-                    false => StatusError::request_entity_too_large(limit),
+                refusal = Some(if bytes <= limit {
+                    memory::exhausted()
+                } else {
+                    StatusError::request_entity_too_large(limit)
                 });
                 (read, share) = (BytesMut::new(), memory.body_share());
             }

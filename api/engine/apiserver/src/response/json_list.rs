@@ -52,9 +52,10 @@ impl ListPieces {
             r#"{{"kind":"{}","apiVersion":"{api_version}","metadata":{metadata},"items":["#,
             kind.list_kind()
         );
-        let prefix = match kind.is_custom() {
-            true => "{".to_owned(),
-            false => format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, kind.kind),
+        let prefix = if kind.is_custom() {
+            "{".to_owned()
+        } else {
+            format!(r#"{{"kind":"{}","apiVersion":"{api_version}","#, kind.kind)
         };
         let prefix = prefix.into_bytes();
         let bytes = head.len()

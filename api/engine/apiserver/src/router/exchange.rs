@@ -332,7 +332,7 @@ impl<'a> Exchange<'a> {
 
         let took = (!self.info.long_running()).then(|| self.started.elapsed());
         // Only a known resource becomes a metric label, because a client can ask for any path.
-        let resource = self.kind().map(|kind| kind.resource()).unwrap_or_default();
+        let resource = self.kind().map_or_default(|kind| kind.resource());
         let (metrics, catalogs) = (&self.state.metrics, self.state.catalogs());
         metrics.answered(catalogs, self.info.verb, resource, reply.code, took);
 

@@ -76,9 +76,10 @@ impl KeyFile {
                 .map_err(|_| format!("line {number} of {self:?} is not 32 bytes in base64"))?;
             keys.push(SecretKey(key));
         }
-        match keys.is_empty() {
-            true => Err(format!("{self:?} has no key")),
-            false => Ok(keys),
+        if keys.is_empty() {
+            Err(format!("{self:?} has no key"))
+        } else {
+            Ok(keys)
         }
     }
 

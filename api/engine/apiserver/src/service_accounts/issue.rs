@@ -75,9 +75,10 @@ pub(super) fn claims(
     id: String,
 ) -> Result<Claims, StatusError> {
     let mut binding = binding(view, spec)?;
-    let audiences = match spec.audiences.is_empty() {
-        true => settings.audiences(),
-        false => spec.audiences.clone(),
+    let audiences = if spec.audiences.is_empty() {
+        settings.audiences()
+    } else {
+        spec.audiences.clone()
     };
     let longest_s = settings.max_expiration_s.map_or(i64::MAX, |s| s as i64);
     let mut lifetime_s = spec.expiration_s.min(longest_s);

@@ -39,9 +39,10 @@ impl TokenSettings {
     }
 
     pub(super) fn own_audiences(&self) -> &[String] {
-        match self.api_audiences.is_empty() {
-            true => &self.issuers,
-            false => &self.api_audiences,
+        if self.api_audiences.is_empty() {
+            &self.issuers
+        } else {
+            &self.api_audiences
         }
     }
 

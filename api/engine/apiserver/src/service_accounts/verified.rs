@@ -83,9 +83,10 @@ impl Verified {
             .and_then(|key| jsonwebtoken::decode::<Value>(token, &key, &validation));
         let claims = decoded.map_err(|error| invalid(&error))?.claims;
         let key = object.key.clone();
-        let verified = match claims["iss"] == LEGACY_ISSUER {
-            true => serde_json::from_value(claims).map(|it| Self::of_secret(it, key, settings)),
-            false => serde_json::from_value(claims).map(|it| Self::of_request(it, key)),
+        let verified = if claims["iss"] == LEGACY_ISSUER {
+            serde_json::from_value(claims).map(|it| Self::of_secret(it, key, settings))
+        } else {
+            serde_json::from_value(claims).map(|it| Self::of_request(it, key))
         };
         verified.map_err(|error| invalid(&error))
     }
@@ -193,9 +194,10 @@ impl Verified {
                 "{kind} UID ({own}) does not match service account {kind} ref claim ({uid})"
             ));
         }
-        match is_past_grace(view, object, now) {
-            true => Err(INVALIDATED.to_owned()),
-            false => Ok(()),
+        if is_past_grace(view, object, now) {
+            Err(INVALIDATED.to_owned())
+        } else {
+            Ok(())
         }
     }
 }

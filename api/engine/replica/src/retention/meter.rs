@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// This long after a horizon moved, the database is taken to have freed what it will.
-const SETTLE: Duration = Duration::from_secs(15 * 60);
+const SETTLE: Duration = Duration::from_mins(15);
 /// A choice of horizons needs a sample of all history. While a hold or the archive blocks it, it is reused for this long.
 const CHOICE_LIFETIME: Duration = Duration::from_secs(60);
 /// The most events, and about the most bytes, that one measurement reads for new revisions.

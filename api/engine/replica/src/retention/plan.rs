@@ -115,9 +115,10 @@ fn cutoff(now: Time, age_s: u64, is_exact: bool) -> Time {
     let age_ms = i64::try_from(age_s).map_or(i64::MAX, |age_s| age_s.saturating_mul(1_000));
     let then = now.plus_ms(-age_ms);
     let step_ms = (age_ms / STEPS_PER_AGE).clamp(1, STEP_MS_MAX);
-    match is_exact {
-        true => then,
-        false => then.plus_ms(-then.ms().rem_euclid(step_ms)),
+    if is_exact {
+        then
+    } else {
+        then.plus_ms(-then.ms().rem_euclid(step_ms))
     }
 }
 

@@ -36,9 +36,10 @@ impl Meter {
     /// New bytes count in full, because they may compress less than the old ones. The database's size is an upper limit at all times.
     pub fn calibrate(&mut self, added: f64, database: u64, is_settled: bool) {
         let total = self.ledger.bytes_from(0);
-        let limit = match is_settled {
-            true => SCALE_MAX * total,
-            false => self.bytes_with(added),
+        let limit = if is_settled {
+            SCALE_MAX * total
+        } else {
+            self.bytes_with(added)
         };
         self.scale = limit.min(database as f64) / total.max(1.0);
     }

@@ -65,7 +65,7 @@ impl RetentionState {
     /// This server's retention flags.
     pub fn flags(&self) -> HistoryRetention {
         let configured = self.configured.get();
-        configured.map(|(flags, _)| *flags).unwrap_or_default()
+        configured.map_or_default(|(flags, _)| *flags)
     }
 
     pub(crate) fn archived(&self) -> Option<u64> {

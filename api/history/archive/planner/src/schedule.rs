@@ -71,9 +71,10 @@ impl Schedule {
         let run = self.runs.entry(task).or_default();
         run.ended_s = Some(now_s);
         run.is_running = false;
-        run.failures = match has_succeeded {
-            true => 0,
-            false => run.failures.saturating_add(1),
+        run.failures = if has_succeeded {
+            0
+        } else {
+            run.failures.saturating_add(1)
         };
     }
 

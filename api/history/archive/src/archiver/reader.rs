@@ -135,10 +135,13 @@ impl Reader {
                     prover.prove(&context, from, archived, difference).await?;
                     Outcome::Proved(Box::new(prover))
                 }
-                Action::Extend { to } => match prover.extend(&context, to).await? {
-                    true => Outcome::Proved(Box::new(prover)),
-                    false => Outcome::Stuck,
-                },
+                Action::Extend { to } => {
+                    if prover.extend(&context, to).await? {
+                        Outcome::Proved(Box::new(prover))
+                    } else {
+                        Outcome::Stuck
+                    }
+                }
                 Action::CheckOlder => {
                     let found = audit::check_older(&prover.archive, &context.replica).await?;
                     Outcome::OlderChecked(prover.older, found)

@@ -102,9 +102,10 @@ impl<'a> Deleters<'a> {
     fn owner_key(&self, owner: &str, dependent: &Key) -> Option<Key> {
         let (word, name) = owner.split_once('/')?;
         let kind = self.catalog.by_word(word)?;
-        let namespace = match kind.namespaced {
-            true => dependent.namespace.as_str(),
-            false => "",
+        let namespace = if kind.namespaced {
+            dependent.namespace.as_str()
+        } else {
+            ""
         };
         Some(Key::new(kind.resource(), namespace, name))
     }

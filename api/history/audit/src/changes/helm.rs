@@ -40,8 +40,7 @@ fn find(
     let object = change
         .after
         .or(change.before)
-        .map(|object| object.to_value())
-        .unwrap_or_default();
+        .map_or_default(|object| object.to_value());
     let annotation = |name: &str| text(&object["metadata"]["annotations"][name]);
     let (namespace, release) = match version_of(&record.key) {
         Some((release, _)) => (record.key.namespace.as_str(), release),

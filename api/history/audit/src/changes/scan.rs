@@ -322,9 +322,10 @@ impl Scan<'_> {
         let is_update = record.before > 0 && record.hash.is_some();
         let is_binding = binding::is_binding(resource);
         let shows_objects = fold.is_none() && (is_update || is_binding || search.objects);
-        let (before, after) = match filter.needs_objects() || shows_objects {
-            true => self.read_objects(record)?,
-            false => (Value::Null, Value::Null),
+        let (before, after) = if filter.needs_objects() || shows_objects {
+            self.read_objects(record)?
+        } else {
+            (Value::Null, Value::Null)
         };
         let field = filter.field.as_ref();
         let field_diff = field.map(|field| field.diff(kind, &before, &after));

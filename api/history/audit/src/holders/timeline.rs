@@ -87,9 +87,10 @@ impl Timeline {
     /// `object` is null after a deletion.
     pub fn apply(&mut self, key: &Key, object: &Value, source: Source) {
         if ![CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS].contains(&&*key.resource) {
-            let has_changed = match self.wanted.is_given_by(&key.name, object) {
-                true => self.roles.insert(key.clone()),
-                false => self.roles.remove(key),
+            let has_changed = if self.wanted.is_given_by(&key.name, object) {
+                self.roles.insert(key.clone())
+            } else {
+                self.roles.remove(key)
             };
             if !has_changed {
                 return;

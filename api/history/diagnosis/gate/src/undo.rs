@@ -18,9 +18,10 @@ pub fn after_undo(result: &RestoreResult) -> String {
     let further = Vec::from_iter(events.take(MAX_FURTHER_EVENTS).map(u64::to_string));
     let query = format!("affectedBy={first}&alsoBy={}", further.join(","));
     // A backup's revision may be another cluster's.
-    match result.undone.is_empty() && result.source.is_none() {
-        true => format!("{query}&baseline={}", result.at),
-        false => query,
+    if result.undone.is_empty() && result.source.is_none() {
+        format!("{query}&baseline={}", result.at)
+    } else {
+        query
     }
 }
 

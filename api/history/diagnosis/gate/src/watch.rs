@@ -44,9 +44,10 @@ impl Watch {
     }
 
     pub fn quiet_period(&self) -> Duration {
-        let least = match self.limits.undoes {
-            true => MIN_QUIET_WITH_UNDO,
-            false => MIN_QUIET,
+        let least = if self.limits.undoes {
+            MIN_QUIET_WITH_UNDO
+        } else {
+            MIN_QUIET
         };
         let needed = self.probes.unwrap_or_default().max(least);
         self.limits.quiet.unwrap_or(needed)

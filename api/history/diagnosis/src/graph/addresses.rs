@@ -74,12 +74,13 @@ pub fn services(scene: Scene, workload: &Decoded) -> Vec<Edge> {
     }
     let edge = |address: &Address| {
         // Only an address that cannot be an outside host is reported as unreadable.
-        let is_known = |key: &Key| match scene.reader.may_see(key, scene.at) {
-            true => {
+        let is_known = |key: &Key| {
+            if scene.reader.may_see(key, scene.at) {
                 scene.get(key).is_some()
                     || (!address.is_bare && scene.reader.changes(key, 0, scene.at).next().is_some())
+            } else {
+                address.host.contains(".svc")
             }
-            false => address.host.contains(".svc"),
         };
         let to = meanings(address.host, &workload.key().namespace)
             .into_iter()

@@ -84,17 +84,18 @@ fn target(scene: Scene, from: &Decoded, reference: &Value, resource: &str) -> Op
     if reference["kind"].is_string() {
         return scene.resolve(from, reference);
     }
-    let namespace = match scene
+    let namespace = if scene
         .reader
         .records
         .catalog()
         .by_resource(resource)?
         .namespaced
     {
-        true => reference["namespace"]
+        reference["namespace"]
             .as_str()
-            .unwrap_or(&from.key().namespace),
-        false => "",
+            .unwrap_or(&from.key().namespace)
+    } else {
+        ""
     };
     Some(Key::new(
         resource,
@@ -214,12 +215,13 @@ pub fn scale_target(scene: Scene, object: &Decoded) -> Vec<Edge> {
 }
 
 pub fn owners(scene: Scene, object: &Decoded) -> Vec<Edge> {
-    let owners = match scene.is_part(object) {
-        true => vec![scene.top(object).key().clone()],
-        false => items(&object["metadata"]["ownerReferences"])
+    let owners = if scene.is_part(object) {
+        vec![scene.top(object).key().clone()]
+    } else {
+        items(&object["metadata"]["ownerReferences"])
             .iter()
             .filter_map(|it| scene.resolve(object, it))
-            .collect(),
+            .collect()
     };
     owners
         .into_iter()

@@ -23,12 +23,13 @@ const DNS_VERSIONS: usize = 4;
 
 /// The fault that a status or a controller reports.
 pub fn reported(scene: Scene, object: &Decoded) -> Option<Fault> {
-    let own = match has_pod_spec(object.resource()) {
-        true => pods::fault(scene, object),
-        false => symptom(scene, object).map(|it| Fault {
+    let own = if has_pod_spec(object.resource()) {
+        pods::fault(scene, object)
+    } else {
+        symptom(scene, object).map(|it| Fault {
             reason: reason(scene, object),
             ..Fault::new(it, Source::Status)
-        }),
+        })
     };
     let is_stuck = Time::parse(text(&object["metadata"]["deletionTimestamp"]))
         .is_some_and(|it| scene.time.since_ms(it) > DELETION_MS);

@@ -280,9 +280,7 @@ fn container(scene: Scene, pod: &Decoded, fault: &mut Fault) -> (Stage, String) 
         None if status["ready"] == true => {
             return (
                 Stage::Node,
-                conditions::find(&pod["status"], "Ready")
-                    .map(report)
-                    .unwrap_or_default(),
+                conditions::find(&pod["status"], "Ready").map_or_default(report),
             );
         }
         None => (
@@ -309,11 +307,12 @@ fn container(scene: Scene, pod: &Decoded, fault: &mut Fault) -> (Stage, String) 
         container: name.to_owned(),
         is_previous: earlier.len() < exits.len() && state["running"].is_object(),
     });
-    fault.field = match last_run["reason"] == "OOMKilled" {
-        true => Some("limits".to_owned()),
-        false => probe
+    fault.field = if last_run["reason"] == "OOMKilled" {
+        Some("limits".to_owned())
+    } else {
+        probe
             .and_then(|it| it.split_once(" probe"))
-            .map(|(kind, _)| format!("{}Probe", kind.to_lowercase())),
+            .map(|(kind, _)| format!("{}Probe", kind.to_lowercase()))
     };
     (Stage::Runtime, reason)
 }

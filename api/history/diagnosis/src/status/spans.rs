@@ -139,9 +139,12 @@ mod tests {
             let later = to.replace(from.clone());
             spans.prepend(&object, Time::from_s(second), from, later);
         }
-        let names = spans.finish().into_iter().map(|span| match span.rollout {
-            true => "rollout".to_owned(),
-            false => span.health.to_string(),
+        let names = spans.finish().into_iter().map(|span| {
+            if span.rollout {
+                "rollout".to_owned()
+            } else {
+                span.health.to_string()
+            }
         });
         Vec::from_iter(names).join(" ")
     }

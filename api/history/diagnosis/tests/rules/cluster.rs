@@ -139,7 +139,7 @@ impl Cluster {
 
     pub fn get(&self, object: &str) -> Value {
         let stored = self.memory.state.view().get(&self.key(object));
-        stored.map(|it| it.to_value()).unwrap_or_default()
+        stored.map_or_default(|it| it.to_value())
     }
 
     /// One second after the last.

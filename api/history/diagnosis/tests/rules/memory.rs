@@ -190,8 +190,7 @@ impl Records for Memory {
     }
 
     fn masked(&self, change: &Folded) -> (Value, Value) {
-        let value =
-            |side: &Option<Arc<Object>>| side.as_ref().map(|it| it.to_value()).unwrap_or_default();
+        let value = |side: &Option<Arc<Object>>| side.as_ref().map_or_default(|it| it.to_value());
         (value(&change.before), value(&change.after))
     }
 

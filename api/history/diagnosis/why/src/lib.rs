@@ -80,18 +80,21 @@ async fn explain(
         .fault()
         .is_none_or(|it| it.kind != FaultKind::Panicked);
     let wants_state = call.query.flag("state") && has_world;
-    let created = match revision.is_none() || wants_state {
-        true => created(call, &key, moment.revision())?
-            .filter(|revision| exists || viewer.sees_at(&key, *revision)),
-        false => None,
+    let created = if revision.is_none() || wants_state {
+        created(call, &key, moment.revision())?
+            .filter(|revision| exists || viewer.sees_at(&key, *revision))
+    } else {
+        None
     };
-    let turn = match wants_state || call.query.flag("diagnose") {
-        true => Some(state::turn(call).await?),
-        false => None,
+    let turn = if wants_state || call.query.flag("diagnose") {
+        Some(state::turn(call).await?)
+    } else {
+        None
     };
-    let state = match wants_state {
-        true => Some(state::of(call, viewer, worlds, &moment, &key, created).await?),
-        false => None,
+    let state = if wants_state {
+        Some(state::of(call, viewer, worlds, &moment, &key, created).await?)
+    } else {
+        None
     };
     // While no controller runs, a workload's symptoms say nothing about the changes to it.
     let inquiry = diagnose::Inquiry {
@@ -100,9 +103,10 @@ async fn explain(
         worlds,
         moment: &moment,
     };
-    let case = match exists && !is_stopped && call.query.flag("diagnose") {
-        true => inquiry.open(&key).await?,
-        false => None,
+    let case = if exists && !is_stopped && call.query.flag("diagnose") {
+        inquiry.open(&key).await?
+    } else {
+        None
     };
     drop(turn);
     let diagnosis = match case {

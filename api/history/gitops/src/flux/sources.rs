@@ -57,5 +57,5 @@ fn url(manager: &Manager, reference: &Value, lookup: Lookup) -> String {
     let resource = format!("source.toolkit.fluxcd.io/{plural}");
 
     let source = lookup(&Key::new(resource, namespace, text(&reference["name"])));
-    source.map_or_else(String::new, |it| text(&it["spec"]["url"]).to_owned())
+    source.map_or_default(|it| text(&it["spec"]["url"]).to_owned())
 }

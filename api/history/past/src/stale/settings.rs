@@ -134,7 +134,7 @@ impl<'a> Settings<'a> {
 
         let spec = &pod.value["spec"];
         let then = self.values(self.search.reader.object(key, creation)?.as_ref());
-        let offered = then.get(PULL_SECRETS).map(items).unwrap_or_default();
+        let offered = then.get(PULL_SECRETS).map_or_default(items);
         let mut taken = Vec::new();
         if items(&spec[PULL_SECRETS]) == offered {
             taken.push(PULL_SECRETS);

@@ -151,9 +151,10 @@ async fn scan(archive: &Archive, asked: &RestoreOptions) -> Result<(Chains, Mome
     let cluster = select_cluster(archive, asked.cluster).await?;
     let moment = Moment::parse(asked.at.as_deref())?;
     let moment = moment.resolve(archive, cluster).await?;
-    let chains = match asked.full_history {
-        true => Chains::of(archive, cluster).await?,
-        false => Chains::from_latest_base(archive, cluster, moment).await?,
+    let chains = if asked.full_history {
+        Chains::of(archive, cluster).await?
+    } else {
+        Chains::from_latest_base(archive, cluster, moment).await?
     };
     Ok((chains, moment))
 }
@@ -259,7 +260,7 @@ async fn restore_from_chains(
         cluster,
         at,
         gap: passed_over.last + 1 - passed_over.first,
-        at_time: time.map_or_else(String::new, Time::milli),
+        at_time: time.map_or_default(Time::milli),
         revision: now.revision,
         digest: now.digest.to_string(),
         level: now.level,
@@ -366,9 +367,10 @@ fn failed(error: impl Display) -> ArchiveError {
 /// Fails where [`restore`] would refuse the directory. Creates and locks nothing.
 pub fn check_unused(data_dir: &Path) -> Result<(), ArchiveError> {
     let mut paths = SERVER_DATA.iter().map(|name| data_dir.join(name));
-    match paths.any(|path| path.exists()) {
-        true => Err(already_used(data_dir)),
-        false => Ok(()),
+    if paths.any(|path| path.exists()) {
+        Err(already_used(data_dir))
+    } else {
+        Ok(())
     }
 }
 

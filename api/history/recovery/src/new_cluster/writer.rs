@@ -66,9 +66,10 @@ impl Writer<'_> {
             bytes += object.bytes.len();
             batch.push(step);
         }
-        match batch.is_empty() {
-            true => Ok(()),
-            false => self.append(&batch),
+        if batch.is_empty() {
+            Ok(())
+        } else {
+            self.append(&batch)
         }
     }
 

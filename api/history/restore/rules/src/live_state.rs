@@ -110,9 +110,7 @@ impl LiveState {
             Self::builtin(),
             Key::new("configmaps", "kube-system", "reckon-live-state"),
         );
-        for (name, yaml) in
-            entries(&view.get(&key).map(|it| it.to_value()).unwrap_or_default()["data"])
-        {
+        for (name, yaml) in entries(&view.get(&key).map_or_default(|it| it.to_value())["data"]) {
             if text(yaml).trim().is_empty() {
                 continue;
             }

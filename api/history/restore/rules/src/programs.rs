@@ -151,21 +151,18 @@ impl<'a> Programs<'a> {
         }
         for version in creations {
             let ChangeRecord { key, revision, .. } = &version.record;
-            let found = match key.resource == PODS {
-                true => {
-                    key.namespace == namespace
-                        && self
-                            .reader
-                            .object(key, *revision)?
-                            .is_none_or(|pod| is_its_pod(&pod))
-                }
-                false => {
-                    version.user().as_ref() == Some(user)
-                        && self
-                            .reader
-                            .object(key, *revision)?
-                            .is_some_and(|it| self.table.holder(&it).is_some())
-                }
+            let found = if key.resource == PODS {
+                key.namespace == namespace
+                    && self
+                        .reader
+                        .object(key, *revision)?
+                        .is_none_or(|pod| is_its_pod(&pod))
+            } else {
+                version.user().as_ref() == Some(user)
+                    && self
+                        .reader
+                        .object(key, *revision)?
+                        .is_some_and(|it| self.table.holder(&it).is_some())
             };
             if found {
                 return Ok(true);

@@ -159,13 +159,12 @@ impl Scope {
     ) -> Result<(), StatusError> {
         for kind in catalog.stored() {
             self.require_versions(kind, past, view)?;
-            let is_chosen = match self.resources.is_empty() {
-                true => {
-                    self.selector.is_some()
-                        && !past.has_expired(&kind.resource())
-                        && (kind.namespaced || self.namespace.is_none())
-                }
-                false => self.resources.contains(&kind.resource()),
+            let is_chosen = if self.resources.is_empty() {
+                self.selector.is_some()
+                    && !past.has_expired(&kind.resource())
+                    && (kind.namespaced || self.namespace.is_none())
+            } else {
+                self.resources.contains(&kind.resource())
             };
             for moment in [past, &Moment::now(view.clone())]
                 .into_iter()
@@ -244,9 +243,10 @@ impl Scope {
 
     /// The objects that the request names, or else its namespace.
     pub fn roots(&self) -> Vec<Key> {
-        match self.named.is_empty() {
-            true => Vec::from_iter(self.namespace.as_deref().map(Key::namespace_object)),
-            false => Vec::from_iter(self.named.iter().cloned()),
+        if self.named.is_empty() {
+            Vec::from_iter(self.namespace.as_deref().map(Key::namespace_object))
+        } else {
+            Vec::from_iter(self.named.iter().cloned())
         }
     }
 

@@ -34,15 +34,17 @@ fn of_event(store: &Store, plan: &Plan, sampled: &Sampled) -> u64 {
     let (mut freed, mut kept) = (0, 0);
     for (change, bytes) in changes.iter().zip(sampled.bytes) {
         let body = bytes.saturating_sub(envelope_share);
-        match is_pruned(store, &plan.horizons, change) {
-            true => freed += body,
-            false => kept += body,
+        if is_pruned(store, &plan.horizons, change) {
+            freed += body;
+        } else {
+            kept += body;
         }
     }
     // An envelope stays until the global horizon passes it.
-    match envelope.last < plan.horizons.all {
-        true => whole - kept,
-        false => freed,
+    if envelope.last < plan.horizons.all {
+        whole - kept
+    } else {
+        freed
     }
 }
 

@@ -110,9 +110,10 @@ impl Request<'_> {
 
     /// A Namespace counts as being in itself.
     pub(super) fn namespace_or_own_name(&self) -> &str {
-        match self.is_for_namespace() {
-            true => self.name,
-            false => self.namespace,
+        if self.is_for_namespace() {
+            self.name
+        } else {
+            self.namespace
         }
     }
 

@@ -116,12 +116,13 @@ impl Request<'_> {
             group => format!("{group}/{resource}"),
         };
         let key = Key::new(resource.as_str(), namespace.as_str(), name.as_str());
-        match (self.is_related)(self.node, &key) {
-            true => Ok(()),
-            false => Err(format!(
+        if (self.is_related)(self.node, &key) {
+            Ok(())
+        } else {
+            Err(format!(
                 "no relationship found between node '{}' and this object",
                 self.node
-            )),
+            ))
         }
     }
 

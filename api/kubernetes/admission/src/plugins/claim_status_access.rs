@@ -40,9 +40,10 @@ impl Plugin for ClaimStatusAccess {
             );
             errors.push(FieldError::forbidden("status.allocation", detail));
         }
-        let prefixes = match runs_on_allocated_node(requester.user(), &new["allocation"]) {
-            true => &["associated-node:", "arbitrary-node:"][..],
-            false => &["arbitrary-node:"],
+        let prefixes = if runs_on_allocated_node(requester.user(), &new["allocation"]) {
+            &["associated-node:", "arbitrary-node:"][..]
+        } else {
+            &["arbitrary-node:"]
         };
         for driver in changed_drivers(old, new) {
             let namespace = &request.key.namespace;
@@ -54,14 +55,15 @@ impl Plugin for ClaimStatusAccess {
                 errors.push(FieldError::forbidden("status.devices", detail));
             }
         }
-        match errors.is_empty() {
-            true => Ok(()),
-            false => Err(StatusError::invalid(
+        if errors.is_empty() {
+            Ok(())
+        } else {
+            Err(StatusError::invalid(
                 GROUP,
                 &request.kind.kind,
                 &request.key.name,
                 errors,
-            )),
+            ))
         }
     }
 }

@@ -85,8 +85,9 @@ fn check_names(request: &Attributes, object: &Value) -> Checked<()> {
         }
     }
     let (kind, name) = (request.kind, &request.key.name);
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(StatusError::invalid(&kind.group, &kind.kind, name, &errors)),
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(StatusError::invalid(&kind.group, &kind.kind, name, &errors))
     }
 }

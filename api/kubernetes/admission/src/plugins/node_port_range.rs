@@ -38,9 +38,10 @@ impl NodePortRange {
         let (first, second) = text.split_once(['-', '+'])?;
         let first: u16 = first.trim().parse().ok()?;
         let second: u16 = second.trim().parse().ok()?;
-        let last = match text.contains('+') {
-            true => first.checked_add(second)?,
-            false => second,
+        let last = if text.contains('+') {
+            first.checked_add(second)?
+        } else {
+            second
         };
         (1..=last).contains(&first).then_some(Self { first, last })
     }

@@ -118,9 +118,10 @@ impl UsageChange {
         }
         let is_reported = quota.reported_hard == quota.hard
             && limited.iter().all(|name| quota.used.contains_key(*name));
-        let used = match is_reported {
-            true => quota.used.clone(),
-            false => count(quota, &stored.key.namespace, cluster),
+        let used = if is_reported {
+            quota.used.clone()
+        } else {
+            count(quota, &stored.key.namespace, cluster)
         };
         let mut total = used.clone();
         amounts::add(&mut total, &requested);

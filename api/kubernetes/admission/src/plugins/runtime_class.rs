@@ -57,10 +57,12 @@ impl Plugin for RuntimeClass {
         let class = class_of(request, pod, cluster)?;
         let (defined, given) = (&class["overhead"]["podFixed"], &pod["spec"]["overhead"]);
         let amounts = |list| Vec::from_iter(entries(list).map(|(name, size)| (name, amount(size))));
-        let why = match class["overhead"].is_null() {
-            _ if amounts(defined) == amounts(given) => return Ok(()),
-            true => "Pod Overhead set without corresponding RuntimeClass defined Overhead",
-            false => "Pod's Overhead doesn't match RuntimeClass's defined Overhead",
+        let why = if amounts(defined) == amounts(given) {
+            return Ok(());
+        } else if class["overhead"].is_null() {
+            "Pod Overhead set without corresponding RuntimeClass defined Overhead"
+        } else {
+            "Pod's Overhead doesn't match RuntimeClass's defined Overhead"
         };
         Err(request.forbidden(&format!("pod rejected: {why}")))
     }

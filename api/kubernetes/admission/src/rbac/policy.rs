@@ -116,9 +116,10 @@ impl Policy {
                 None => errors.push(role_not_found(&grant.binding.role).message),
             }
         }
-        Decision::NoOpinion(match errors.is_empty() {
-            true => String::new(),
-            false => format!("RBAC: {}", aggregate(&errors)),
+        Decision::NoOpinion(if errors.is_empty() {
+            String::new()
+        } else {
+            format!("RBAC: {}", aggregate(&errors))
         })
     }
 
@@ -163,9 +164,10 @@ impl Policy {
 
 impl Scope {
     fn of(&mut self, subject: &Subject) -> &mut BTreeMap<String, Grants> {
-        match subject.is_group {
-            true => &mut self.groups,
-            false => &mut self.users,
+        if subject.is_group {
+            &mut self.groups
+        } else {
+            &mut self.users
         }
     }
 }

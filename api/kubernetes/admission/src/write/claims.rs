@@ -148,7 +148,7 @@ impl Allocator<'_> {
         effects: &mut Effects,
     ) -> Checked<()> {
         let strategy = &self.kind.strategy;
-        let held = old.map(|old| strategy.claims(old)).unwrap_or_default();
+        let held = old.map_or_default(|old| strategy.claims(old));
         let mut grants = Vec::new();
         let families = self.families(old, new)?;
         for want in strategy.wants(new, &families) {

@@ -141,9 +141,10 @@ impl Paths {
     }
 
     fn add(&mut self, path: &str) {
-        match self.listed.len() < MAX_PATHS {
-            true => (self.listed).push(path[..path.floor_char_boundary(MAX_PATH_BYTES)].to_owned()),
-            false => self.omitted += 1,
+        if self.listed.len() < MAX_PATHS {
+            (self.listed).push(path[..path.floor_char_boundary(MAX_PATH_BYTES)].to_owned())
+        } else {
+            self.omitted += 1;
         }
     }
 }

@@ -32,9 +32,10 @@ fn check_update(write: &Pending, current: &Object, is_patch: bool) -> Checked<()
     if is_patch || uid.is_empty() || uid == current.uid().to_string() {
         return Ok(());
     }
-    let place = match kind.namespaced {
-        true => format!("{}/{}", key.namespace, key.name),
-        false => key.name.to_string(),
+    let place = if kind.namespaced {
+        format!("{}/{}", key.namespace, key.name)
+    } else {
+        key.name.to_string()
     };
     let why = format!(
         "StorageError: invalid object, Code: 4, Key: /registry/{}/{place}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {}",

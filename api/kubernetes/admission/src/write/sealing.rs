@@ -40,9 +40,10 @@ impl Pending {
         if let Some(stored) = &mut self.stored
             && let Err(error) = sealer.open(&self.key, &mut stored.value)
         {
-            return match self.object[SEALED] == stored.value[SEALED] {
-                true => Ok(()),
-                false => Err(error),
+            return if self.object[SEALED] == stored.value[SEALED] {
+                Ok(())
+            } else {
+                Err(error)
             };
         }
         sealer.open(&self.key, &mut self.object)

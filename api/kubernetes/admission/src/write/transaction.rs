@@ -125,12 +125,13 @@ impl<'a> Transaction<'a> {
 
     /// Fails once the writes no longer fit one proposal.
     pub fn check_size(&self) -> Result<(), StatusError> {
-        match self.bodies().map(Body::len).sum::<usize>() <= Proposal::MAX_BYTES {
-            true => Ok(()),
-            false => Err(StatusError::too_large(&format!(
+        if self.bodies().map(Body::len).sum::<usize>() <= Proposal::MAX_BYTES {
+            Ok(())
+        } else {
+            Err(StatusError::too_large(&format!(
                 "the objects of one write may have {} bytes together",
                 Proposal::MAX_BYTES
-            ))),
+            )))
         }
     }
 
@@ -146,9 +147,10 @@ impl<'a> Transaction<'a> {
     /// An Event expects nothing, and so builds on the pending version.
     fn current(&self, write: &Write) -> Option<&Arc<Object>> {
         let is_event = matches!(write.operation, types::write::Operation::Record(_));
-        match is_event || self.position(&write.key).is_some() {
-            true => self.cluster.get(&write.key),
-            false => self.cluster.base().get(&write.key),
+        if is_event || self.position(&write.key).is_some() {
+            self.cluster.get(&write.key)
+        } else {
+            self.cluster.base().get(&write.key)
         }
     }
 

@@ -89,9 +89,10 @@ impl Pending {
         // An object that an earlier release stored may break today's rules. Its status and finalizers must still be writable.
         let unchanged =
             |object: &Value| update(&self.kind, object, &mut object.clone(), &context).err();
-        let error = match self.allow_immutable {
-            true => unchanged(&self.object),
-            false => Some(error),
+        let error = if self.allow_immutable {
+            unchanged(&self.object)
+        } else {
+            Some(error)
         };
         match error {
             Some(error) if !unchanged(old).is_some_and(|known| has_all_causes(&known, &error)) => {

@@ -94,8 +94,8 @@ pub(crate) fn sort_by_key<'a>(
 }
 
 fn is_sorted(values: &[Value], budget: &mut Budget) -> Result<bool, Error> {
-    for pair in values.windows(2) {
-        if compare(&pair[0], &pair[1], budget)? == Some(Ordering::Greater) {
+    for [first, second] in values.array_windows() {
+        if compare(first, second, budget)? == Some(Ordering::Greater) {
             return Ok(false);
         }
     }

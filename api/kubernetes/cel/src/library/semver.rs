@@ -46,7 +46,7 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
 
 /// Drops a leading `v` and leading zeros, and adds a missing minor or patch number. `1.2-rc` stays malformed.
 fn normalize(text: &str) -> String {
-    let text = text.strip_prefix('v').unwrap_or(text);
+    let text = text.trim_prefix('v');
     let mut parts: Vec<&str> = text.splitn(3, '.').collect();
     for part in &mut parts {
         while matches!(part.as_bytes(), [b'0', b'0'..=b'9', ..]) {

@@ -81,7 +81,7 @@ impl Validator {
         match (change.new, &place.element) {
             (Json::Array(new), Some(element)) => {
                 let mut old = BTreeMap::new();
-                for item in change.old.map(items).unwrap_or_default() {
+                for item in change.old.map_or_default(items) {
                     old.extend(self.list_key(place, item, path)?.map(|key| (key, item)));
                 }
                 for (index, item) in new.iter().enumerate() {

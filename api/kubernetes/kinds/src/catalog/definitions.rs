@@ -75,9 +75,10 @@ impl Definition {
         let mut value = object.to_value();
         let is_established = conditions::find(&value["status"], "Established")
             .is_some_and(|condition| condition["status"] == "True");
-        let names = match is_established {
-            true => &value["status"]["acceptedNames"],
-            false => &value["spec"]["names"],
+        let names = if is_established {
+            &value["status"]["acceptedNames"]
+        } else {
+            &value["spec"]["names"]
         };
         let present = NAME_FIELDS.iter().filter(|field| !names[field].is_null());
         let names = Value::from_iter(present.map(|field| (*field, names[field].clone())));

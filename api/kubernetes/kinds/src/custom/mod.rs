@@ -101,12 +101,13 @@ pub fn to_resource(crd: &Value) -> Result<Resource, String> {
 
 fn names(crd: &Value) -> &Value {
     let accepted = &crd["status"]["acceptedNames"];
-    match ["plural", "kind"]
+    if ["plural", "kind"]
         .iter()
         .all(|key| !text(&accepted[key]).is_empty())
     {
-        true => accepted,
-        false => &crd["spec"]["names"],
+        accepted
+    } else {
+        &crd["spec"]["names"]
     }
 }
 

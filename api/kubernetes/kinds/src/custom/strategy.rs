@@ -99,7 +99,7 @@ impl Strategy for CustomStrategy {
 
     /// A finalizer without a domain is an error for built-in kinds, and only a warning here.
     fn warnings(&self, old: Option<&Value>, new: &Value) -> Vec<String> {
-        let known = old.map(finalizers).unwrap_or_default();
+        let known = old.map_or_default(finalizers);
         let warning = |name: &&str| {
             let path = if name.contains('.') {
                 " including a path (/)"
@@ -169,9 +169,7 @@ impl VersionStrategy {
 
     fn validate_scale(&self, object: &Value, only_status: bool) -> Vec<FieldError> {
         let paths = self.definition().scale.as_ref();
-        paths
-            .map(|paths| scale::validate_paths(paths, object, only_status))
-            .unwrap_or_default()
+        paths.map_or_default(|paths| scale::validate_paths(paths, object, only_status))
     }
 
     /// The last checks of every write, which follow the `errors` of the others.

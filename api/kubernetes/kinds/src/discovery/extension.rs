@@ -31,9 +31,12 @@ pub fn merge(document: &mut Value, extensions: &[Extension], builtin: &Discovery
         return;
     }
     let is_legacy = document["kind"] == "APIGroupList";
-    let name_of = |group: &Value| match is_legacy {
-        true => text(&group["name"]).to_owned(),
-        false => text(&group["metadata"]["name"]).to_owned(),
+    let name_of = |group: &Value| {
+        if is_legacy {
+            text(&group["name"]).to_owned()
+        } else {
+            text(&group["metadata"]["name"]).to_owned()
+        }
     };
     let groups = ensure_list(&mut document[if is_legacy { "groups" } else { "items" }]);
     for extension in extensions {
@@ -42,9 +45,10 @@ pub fn merge(document: &mut Value, extensions: &[Extension], builtin: &Discovery
             .position(|one| name_of(one) == extension.group);
         let index = known.unwrap_or(groups.len());
         if known.is_none() {
-            groups.push(match is_legacy {
-                true => json!({"name": extension.group}),
-                false => json!({"metadata": {"name": extension.group}}),
+            groups.push(if is_legacy {
+                json!({"name": extension.group})
+            } else {
+                json!({"metadata": {"name": extension.group}})
             });
         }
         let versions = ensure_list(&mut groups[index]["versions"]);
@@ -88,9 +92,10 @@ impl Extension<'_> {
             let (plural, subresource) = name.split_once('/').unwrap_or((name, ""));
             let resource = resources.entry(plural).or_insert_with(|| {
                 // A subresource may have no parent, as in `custom.metrics.k8s.io`. Clients skip a resource without a kind.
-                let scope = match line["namespaced"] == true {
-                    true => "Namespaced",
-                    false => "Cluster",
+                let scope = if line["namespaced"] == true {
+                    "Namespaced"
+                } else {
+                    "Cluster"
                 };
                 json!({
                     "resource": plural, "responseKind": {"group": "", "version": "", "kind": ""},

@@ -65,9 +65,10 @@ impl Kind {
             defaults::default(stored.schema(), &mut object);
             object["metadata"] = metadata;
         }
-        match self.has_api_version(&source) {
-            true => Ok(object),
-            false => self.convert_custom(&source, object),
+        if self.has_api_version(&source) {
+            Ok(object)
+        } else {
+            self.convert_custom(&source, object)
         }
     }
 

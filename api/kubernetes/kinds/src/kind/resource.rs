@@ -109,10 +109,7 @@ impl Resource {
             default_propagation: Propagation::Background,
             returns_deleted: false,
             generation: false,
-            storage_version: versions
-                .first()
-                .map(|first| first.name.clone())
-                .unwrap_or_default(),
+            storage_version: versions.first().map_or_default(|first| first.name.clone()),
             versions,
             definition: None,
             strategy: Arc::new(DefaultStrategy),

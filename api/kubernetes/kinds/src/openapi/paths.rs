@@ -388,12 +388,13 @@ fn collection(
     namespaced: bool,
 ) -> (String, String) {
     let root = document_name(group, version);
-    match namespaced {
-        true => (
+    if namespaced {
+        (
             format!("/{root}/namespaces/{{namespace}}/{plural}"),
             format!("Namespaced{kind}"),
-        ),
-        false => (format!("/{root}/{plural}"), kind.to_owned()),
+        )
+    } else {
+        (format!("/{root}/{plural}"), kind.to_owned())
     }
 }
 

@@ -21,12 +21,8 @@ pub fn shift(object: &mut Value, from: &Value, to: &Value) -> bool {
         .chain(&from.entries)
         .filter(|(id, _)| id.subresource != "status")
     {
-        let [old, new] = [&from, &to].map(|it| {
-            it.entries
-                .get(id)
-                .map(|it| it.set.clone())
-                .unwrap_or_default()
-        });
+        let [old, new] =
+            [&from, &to].map(|it| it.entries.get(id).map_or_default(|it| it.set.clone()));
         let entry = own.entries.entry(id.clone()).or_insert_with(|| Entry {
             set: Set::default(),
             ..entry.clone()

@@ -184,14 +184,15 @@ fn merge_map(mut original: Object, mut patch: Object, place: Place) -> Result<Ob
     retain_keys(&mut original, &mut patch)?;
     merge_ordered(&mut original, &mut patch, place)?;
     for (key, value) in patch {
-        let (name, deletes) = match key.starts_with(DELETE_FROM) {
-            true => (
+        let (name, deletes) = if key.starts_with(DELETE_FROM) {
+            (
                 directive_field(&key, DELETE_FROM)
                     .ok_or(BAD_PRIMITIVE_LIST)?
                     .to_owned(),
                 true,
-            ),
-            false => (key, false),
+            )
+        } else {
+            (key, false)
         };
         if value.is_null() {
             original.swap_remove(&name);
@@ -531,7 +532,7 @@ fn without_directives(value: Value) -> Option<Value> {
 }
 
 fn unknown_directive(map: &Object) -> Refusal {
-    let directive = map.get(PATCH).map(go_value).unwrap_or_default();
+    let directive = map.get(PATCH).map_or_default(go_value);
     Refusal::Failed(format!(
         "unknown patch type: {directive} in map: {}",
         go_value(&Value::Object(map.clone()))

@@ -84,7 +84,7 @@ impl Cases {
 
 #[track_caller]
 fn check((patch, expected): &Row, result: Checked<Vec<String>>) {
-    let details = result.err().map(|error| error.details).unwrap_or_default();
+    let details = result.err().map_or_default(|error| error.details);
     let shown = |cause: &Value| format!("{}: {}", text(&cause["field"]), text(&cause["message"]));
     let found = Vec::from_iter(items(&details["causes"]).iter().map(shown));
     let starts_alike = found

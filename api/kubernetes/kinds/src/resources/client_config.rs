@@ -80,8 +80,8 @@ fn validate_service(service: &Value, path: &str, found: &mut Findings) {
     if !url_path.starts_with('/') {
         found.invalid(&at, url_path, "must start with a '/'");
     }
-    let segments = url_path.strip_prefix('/').unwrap_or(url_path);
-    let segments = segments.strip_suffix('/').unwrap_or(segments);
+    let segments = url_path.trim_prefix('/');
+    let segments = segments.trim_suffix('/');
     // Each error repeats the whole path, so only the first bad segment is reported.
     for (index, segment) in segments.split('/').enumerate() {
         if segment.is_empty() {

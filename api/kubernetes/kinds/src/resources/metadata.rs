@@ -38,11 +38,7 @@ pub fn prepare_create(kind: &Kind, object: &mut Value, context: &Context) {
     let named = metadata
         .get("name")
         .is_some_and(|name| !text(name).is_empty());
-    let prefix = metadata
-        .get("generateName")
-        .map(text)
-        .unwrap_or_default()
-        .to_owned();
+    let prefix = metadata.get("generateName").map_or_default(text).to_owned();
     if !named && !prefix.is_empty() {
         metadata.insert(
             "name".to_owned(),

@@ -132,7 +132,7 @@ impl Sample {
 
 #[track_caller]
 pub fn compare(what: &str, answer: Checked<Vec<String>>, expected: &[&str]) {
-    let details = answer.err().map(|error| error.details).unwrap_or_default();
+    let details = answer.err().map_or_default(|error| error.details);
     let causes = items(&details["causes"]);
     let matches = |(cause, expected): (&Value, &&str)| {
         let (field, part) = expected.split_once(": ").unwrap();

@@ -111,7 +111,7 @@ fn custom_scale(paths: &ScalePaths, object: &Value, replicas: i64) -> Checked<Va
 }
 
 fn keys(path: &str) -> impl Iterator<Item = &str> {
-    path.strip_prefix('.').unwrap_or(path).split('.')
+    path.trim_prefix('.').split('.')
 }
 
 fn value_at<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {

@@ -35,7 +35,7 @@ fn find(format: &str) -> Option<Format> {
         "duration" => is_duration,
         "email" => is_email,
         "hexcolor" => |text| {
-            let digits = text.strip_prefix('#').unwrap_or(text);
+            let digits = text.trim_prefix('#');
             matches!(digits.len(), 3 | 6) && is_hex(digits)
         },
         "hostname" => is_hostname,
@@ -79,7 +79,7 @@ fn groups(mut text: &str, lengths: &[usize], separators: &[char]) -> Option<Stri
     let mut joined = String::new();
     for length in lengths {
         if !joined.is_empty() {
-            text = text.strip_prefix(separators).unwrap_or(text);
+            text = text.trim_prefix(separators);
         }
         let (group, rest) = text.split_at_checked(*length)?;
         joined.push_str(group);

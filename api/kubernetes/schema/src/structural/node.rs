@@ -142,9 +142,10 @@ impl Node {
 
     /// The path of a field, `spec.size`, or of a map's value, `spec.sizes[small]`.
     pub fn path_to(&self, parent: &str, key: &str) -> String {
-        match self.properties.contains_key(key) {
-            true => join(parent, key),
-            false => format!("{parent}[{key}]"),
+        if self.properties.contains_key(key) {
+            join(parent, key)
+        } else {
+            format!("{parent}[{key}]")
         }
     }
 
@@ -174,9 +175,10 @@ impl Constraints {
         let branches = |key: &str| items(&openapi[key]).iter().map(Node::new).collect();
         let format = text(&openapi["format"]);
         Self {
-            format: match formats::is_recognized(text(&openapi["type"]), format) {
-                true => format.to_owned(),
-                false => String::new(),
+            format: if formats::is_recognized(text(&openapi["type"]), format) {
+                format.to_owned()
+            } else {
+                String::new()
             },
             allowed: items(&openapi["enum"]).iter().map(canonical).collect(),
             required: strings(&openapi["required"]),

@@ -22,9 +22,12 @@ pub(super) fn is_in_range(number: &Number, type_: &str, format: &str) -> bool {
 /// What the number should be and is not: `less than 10`.
 pub(super) fn violations(constraints: &Constraints, number: &Number) -> Vec<String> {
     // Kubernetes prints a bound in the type of the value that it is compared with.
-    let shown = |bound: &Number| match number.is_i64() {
-        true => go_number(bound),
-        false => go_float(float(bound)),
+    let shown = |bound: &Number| {
+        if number.is_i64() {
+            go_number(bound)
+        } else {
+            go_float(float(bound))
+        }
     };
     let mut found = Vec::new();
     if let Some(factor) = &constraints.multiple_of
@@ -51,9 +54,10 @@ pub(super) fn violations(constraints: &Constraints, number: &Number) -> Vec<Stri
 
 /// A number as Go's `%v` prints it.
 pub fn go_number(number: &Number) -> String {
-    match number.is_f64() {
-        true => go_float(float(number)),
-        false => number.to_string(),
+    if number.is_f64() {
+        go_float(float(number))
+    } else {
+        number.to_string()
     }
 }
 

@@ -74,8 +74,7 @@ fn owner(object: &Value) -> String {
     let mut owners = items(&object["metadata"]["ownerReferences"]).iter();
     owners
         .find(|it| it["controller"] == true && it["apiVersion"] == "apps/v1")
-        .map(|it| text(&it["uid"]).to_owned())
-        .unwrap_or_default()
+        .map_or_default(|it| text(&it["uid"]).to_owned())
 }
 
 #[cfg(test)]

@@ -131,9 +131,10 @@ impl Transition<'_> {
 
 /// Several writers may be behind the difference, so none is named. A restore must still know what only the cluster wrote.
 pub(super) fn of_listed(change: &Transition) -> Mirrored {
-    let managers = match change.after.is_null() {
-        true => managers::of_change(&Value::Null, change.before),
-        false => managers::of_change(change.before, change.after),
+    let managers = if change.after.is_null() {
+        managers::of_change(&Value::Null, change.before)
+    } else {
+        managers::of_change(change.before, change.after)
     };
     let is_component = (!managers.is_empty() && managers.into_iter().all(managers::is_component))
         || is_default_account(change);
@@ -185,8 +186,7 @@ pub(super) fn of_watched<'a>(
     };
     let (verb, subresource) = request
         .as_ref()
-        .map(|it| (it.verb.clone(), it.subresource.clone()))
-        .unwrap_or_default();
+        .map_or_default(|it| (it.verb.clone(), it.subresource.clone()));
     let author = match (request, collected) {
         (Some(request), _) => request.author,
         (None, Some(Parent { uid: None, .. })) => inferred("namespace-controller", true),

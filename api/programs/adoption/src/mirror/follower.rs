@@ -233,10 +233,7 @@ impl Follower {
 
     /// Returns the event's version, or 0 if that is no number.
     async fn forward(&mut self, mut event: serde_json::Value) -> Result<u64, SourceError> {
-        let object = event
-            .get_mut("object")
-            .map(std::mem::take)
-            .unwrap_or_default();
+        let object = event.get_mut("object").map_or_default(std::mem::take);
         let version = text(&object["metadata"]["resourceVersion"]).to_owned();
         let step = match text(&event["type"]) {
             "ADDED" | "MODIFIED" => Step::Changed(self.resource.read_or_stub(object)?.0.into()),

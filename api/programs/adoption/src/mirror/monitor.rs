@@ -115,12 +115,10 @@ async fn select(
         let is_likely = !name.contains('.') || name.contains(".k8s.io/");
         if catalog.by_resource(name).is_none()
             && (!selected.followed.contains_key(DEFINITIONS)
-                || match reads_definitions {
-                    true => {
-                        (is_likely || is_listed)
-                            && matches!(source.definition(name).await, Ok(None))
-                    }
-                    false => is_likely && is_listed,
+                || if reads_definitions {
+                    (is_likely || is_listed) && matches!(source.definition(name).await, Ok(None))
+                } else {
+                    is_likely && is_listed
                 })
         {
             selected.definitions.insert(

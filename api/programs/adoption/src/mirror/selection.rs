@@ -95,13 +95,14 @@ impl Selection {
             BTreeMap::from([(String::new(), rights.followed(outside.clone(), "").await?)]);
         if scope.namespaces.is_empty() {
             let allowed = rights.followed(inside.clone(), "").await?;
-            match allowed
+            if allowed
                 .iter()
                 .any(|it| Catalog::builtin().by_resource(it).is_some())
                 || allowed.len() == inside.len()
             {
-                true => parts.entry(String::new()).or_default().extend(allowed),
-                false => scope.namespaces = [rights.source.namespace().to_owned()].into(),
+                parts.entry(String::new()).or_default().extend(allowed)
+            } else {
+                scope.namespaces = [rights.source.namespace().to_owned()].into();
             }
         }
         let watches_namespaces = rights.allows(FOLLOW, NAMESPACES, "").await?;

@@ -93,9 +93,10 @@ impl Writer {
     }
 
     async fn apply_earlier(&mut self, key: &Key) -> Result<(), SourceError> {
-        match self.keys.contains(key) || self.batch.len() >= MAX_BATCH {
-            true => self.flush().await,
-            false => Ok(()),
+        if self.keys.contains(key) || self.batch.len() >= MAX_BATCH {
+            self.flush().await
+        } else {
+            Ok(())
         }
     }
 
@@ -113,9 +114,8 @@ impl Writer {
         }
         let before = old
             .as_ref()
-            .map(|old| self.registry.secrets().show(old))
-            .unwrap_or_default();
-        let after = new.map(Object::to_value).unwrap_or_default();
+            .map_or_default(|old| self.registry.secrets().show(old));
+        let after = new.map_or_default(Object::to_value);
         // Releases differ in what they keep of a Secret.
         if before == after
             || (key.resource == SECRETS

@@ -78,9 +78,10 @@ impl Resource {
     }
 
     fn accept(&self, suffix: &str) -> String {
-        match self.is_stub {
-            true => format!("{JSON};as=PartialObjectMetadata{suffix};g=meta.k8s.io;v=v1"),
-            false => JSON.to_owned(),
+        if self.is_stub {
+            format!("{JSON};as=PartialObjectMetadata{suffix};g=meta.k8s.io;v=v1")
+        } else {
+            JSON.to_owned()
         }
     }
 

@@ -100,8 +100,7 @@ impl Snapshot {
     pub(crate) fn get(&self, resource: &str, namespace: &str, name: &str) -> Value {
         self.objects
             .get(&Key::new(resource, namespace, name))
-            .map(Object::to_value)
-            .unwrap_or_default()
+            .map_or_default(Object::to_value)
     }
 
     pub fn custom_resources(&self) -> BTreeSet<String> {

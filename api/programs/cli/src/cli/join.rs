@@ -288,9 +288,10 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
     let offered = answer.authority.unwrap_or(authority);
     // While the CA is being replaced, the signer's bundle may be a step behind the one that the operator has written here.
     let is_renewal = matches!(join_request.credential, JoinCredential::Key);
-    match is_renewal && has_signer_of(&read(&own.ca)?, &offered) {
-        true => write(&own.cert, certificate.as_bytes(), 0o644)?,
-        false => store_certificates(&own, &offered, &certificate)?,
+    if is_renewal && has_signer_of(&read(&own.ca)?, &offered) {
+        write(&own.cert, certificate.as_bytes(), 0o644)?
+    } else {
+        store_certificates(&own, &offered, &certificate)?
     }
     if let Some(Some(keys)) = &answer.secrets_key
         && join_request.stores_secrets_key

@@ -188,9 +188,10 @@ mod tests {
         for (number, line) in lines.iter().enumerate() {
             let next = lines.get(number + 1).copied().unwrap_or_default();
             let is_example = line.starts_with(' ');
-            let right = match is_example {
-                true => line.chars().count() <= WIDTH,
-                false => next.is_empty() || next.starts_with(' ') || line.is_empty(),
+            let right = if is_example {
+                line.chars().count() <= WIDTH
+            } else {
+                next.is_empty() || next.starts_with(' ') || line.is_empty()
             };
             assert!(right, "{}: {line:?} is broken twice", command.get_name());
         }

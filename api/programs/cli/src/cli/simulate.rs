@@ -57,12 +57,13 @@ pub fn run(args: Args) -> Result<ExitCode> {
         (None, Some(_)) => None,
         (None, None) => Some(args.seed..=args.seed),
     };
-    let mode = match args.consensus {
-        true => Mode::Consensus,
-        false => Mode::Full {
+    let mode = if args.consensus {
+        Mode::Consensus
+    } else {
+        Mode::Full {
             steps: args.steps,
             planted: args.planted,
-        },
+        }
     };
     let arguments = SimulateArguments {
         seeds,

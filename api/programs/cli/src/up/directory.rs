@@ -10,7 +10,6 @@ use std::io::{ErrorKind, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
 use crate::files;
@@ -28,7 +27,7 @@ const TAIL_BYTES: u64 = 16 << 10;
 pub struct Directory {
     root: PathBuf,
     owner: Option<Owner>,
-    _lock: Flock<File>,
+    _lock: File,
 }
 
 /// The contents of `cluster.json`: the settings that the servers' stored state depends on.
@@ -179,7 +178,7 @@ impl Directory {
     }
 }
 
-fn lock(root: &Path) -> Result<Flock<File>> {
+fn lock(root: &Path) -> Result<File> {
     let path = root.join("up.lock");
     let open = OpenOptions::new()
         .read(true)
@@ -196,16 +195,16 @@ fn lock(root: &Path) -> Result<Flock<File>> {
     })?;
     let mut holder = String::new();
     let _ = file.read_to_string(&mut holder);
-    match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
-        Ok(mut lock) => {
-            let write = lock
+    match file.try_lock() {
+        Ok(()) => {
+            let write = file
                 .set_len(0)
-                .and_then(|()| lock.rewind())
-                .and_then(|()| writeln!(lock, "{}", std::process::id()));
+                .and_then(|()| file.rewind())
+                .and_then(|()| writeln!(file, "{}", std::process::id()));
             write.with_context(|| format!("failed to write {}", path.display()))?;
-            Ok(lock)
+            Ok(file)
         }
-        Err((_, _)) => bail!(
+        Err(_) => bail!(
             "the data directory {} is in use by another 'reckon up', process {}: stop it, or use another --data-dir",
             root.display(),
             if holder.trim().is_empty() {

@@ -15,9 +15,7 @@ pub fn check_free(listen: IpAddr, ports: impl Iterator<Item = u16>) -> Result<()
         match TcpListener::bind(address) {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                let by = holder("tcp", port)
-                    .map(|who| format!(" by {who}"))
-                    .unwrap_or_default();
+                let by = holder("tcp", port).map_or_default(|who| format!(" by {who}"));
                 bail!(
                     "port {port} is already in use{by}: stop that process, or choose other ports with --api-port"
                 );

@@ -41,9 +41,10 @@ pub fn check(root: &Path, layout: &ClusterLayout) -> Result<()> {
         .members()
         .map(|number| root.join(server_name(number)));
     let Some(restored) = pending(root) else {
-        return match servers.any(|server| has_started(&server)) {
-            true => Ok(()),
-            false => check_nothing_is_ignored(root),
+        return if servers.any(|server| has_started(&server)) {
+            Ok(())
+        } else {
+            check_nothing_is_ignored(root)
         };
     };
     let is_taken = |server: &PathBuf| {

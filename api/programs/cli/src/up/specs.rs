@@ -24,9 +24,10 @@ pub fn agent_name(number: u32) -> String {
 
 /// `host:port` under which the others know a server.
 pub fn address(number: u32, recorded: &ClusterLayout) -> String {
-    let host = match recorded.host.contains(':') {
-        true => format!("[{}]", recorded.host),
-        false => recorded.host.clone(),
+    let host = if recorded.host.contains(':') {
+        format!("[{}]", recorded.host)
+    } else {
+        recorded.host.clone()
     };
     format!("{host}:{}", port(number, recorded))
 }

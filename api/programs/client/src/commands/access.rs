@@ -127,7 +127,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 fn revocations_and_credentials(rights: &Rights) -> Vec<String> {
     let mut lines = Vec::from_iter(rights.revocations.iter().map(|it| {
         let reason = Some(&it.reason).filter(|it| !it.is_empty());
-        let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
+        let reason = reason.map_or_default(|it| format!(": {it}"));
         format!(
             "{} was revoked at {} by {}{reason}",
             it.target, it.time, it.by
@@ -165,10 +165,10 @@ fn csv(rights: &Rights) -> Result<String> {
         [
             sort.to_owned(),
             grant.subject.clone(),
-            grant.binding.as_ref().map(key).unwrap_or_default(),
-            grant.role.as_ref().map(key).unwrap_or_default(),
-            granted.map(LogEvent::when).unwrap_or_default(),
-            granted.map(|it| it.actor.name.clone()).unwrap_or_default(),
+            grant.binding.as_ref().map_or_default(key),
+            grant.role.as_ref().map_or_default(key),
+            granted.map_or_default(LogEvent::when),
+            granted.map_or_default(|it| it.actor.name.clone()),
             grant.rules.join("; "),
         ]
     });

@@ -159,13 +159,12 @@ pub(super) fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> R
     let failed = || format!("failed to read {}", path.display());
     if !path.is_dir() {
         let mut bytes = Vec::new();
-        match path == Path::new("-") {
-            true => drop(
-                std::io::stdin()
-                    .read_to_end(&mut bytes)
-                    .with_context(failed)?,
-            ),
-            false => bytes = fs::read(path).with_context(failed)?,
+        if path == Path::new("-") {
+            std::io::stdin()
+                .read_to_end(&mut bytes)
+                .with_context(failed)?;
+        } else {
+            bytes = fs::read(path).with_context(failed)?;
         }
         let text = encoding::yaml::decode_text(&bytes).with_context(failed)?;
         files.push(Manifest {
@@ -178,12 +177,12 @@ pub(super) fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> R
     let mut entries = entries.with_context(failed)?;
     entries.sort_by_key(fs::DirEntry::file_name);
     for path in entries.iter().map(fs::DirEntry::path) {
-        let is_wanted = match path.is_dir() {
+        let is_wanted = if path.is_dir() {
             // A link to a directory could lead in a circle.
-            true => recursive && !path.is_symlink(),
-            false => path
-                .extension()
-                .is_some_and(|own| EXTENSIONS.iter().any(|known| own == *known)),
+            recursive && !path.is_symlink()
+        } else {
+            path.extension()
+                .is_some_and(|own| EXTENSIONS.iter().any(|known| own == *known))
         };
         if is_wanted {
             read(&path, recursive, files)?;

@@ -91,12 +91,13 @@ fn branches(effects: &[Effect]) -> Vec<String> {
         has_later.resize(shown, false);
         let trunk = has_later[..shown - 1].iter();
         let trunk = String::from_iter(trunk.map(|later| if *later { "│  " } else { "   " }));
-        match std::mem::replace(&mut has_later[shown - 1], true) {
-            _ if depth > MAX_INDENTED_DEPTH => {
-                format!("{trunk}{} → ", item.parent.unwrap_or_default())
-            }
-            true => trunk + "├─ ",
-            false => trunk + "└─ ",
+        let has_later_sibling = std::mem::replace(&mut has_later[shown - 1], true);
+        if depth > MAX_INDENTED_DEPTH {
+            format!("{trunk}{} → ", item.parent.unwrap_or_default())
+        } else if has_later_sibling {
+            trunk + "├─ "
+        } else {
+            trunk + "└─ "
         }
     }));
     branches.reverse();
@@ -110,9 +111,10 @@ fn action(item: &Effect) -> String {
     let (events, mut named): (Vec<_>, Vec<_>) =
         changes.partition(|change| change.key.resource == "events");
     let mut count = item.change_count;
-    match named.is_empty() {
-        true => named = events,
-        false => count = count.saturating_sub(events.len()),
+    if named.is_empty() {
+        named = events;
+    } else {
+        count = count.saturating_sub(events.len());
     }
     let named = named.into_iter().take(SHOWN_OBJECTS);
     let mut parts = Vec::from_iter(

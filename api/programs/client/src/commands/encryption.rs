@@ -23,9 +23,10 @@ pub async fn run(connection: &Connection, action: Option<&str>, advice: &str) ->
     };
     output::print(connection.output, &answer, || described(&answer) + advice)?;
     let mut members = answer.members.iter();
-    Ok(match members.all(|member| member.error.is_none()) {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    Ok(if members.all(|member| member.error.is_none()) {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     })
 }
 

@@ -135,9 +135,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     if !args.show_secrets {
         objects.iter_mut().for_each(secret_mask::mask_object);
     }
-    let answer = match objects.len() == 1 && !has_list {
-        true => objects.remove(0),
-        false => json!({"apiVersion": "v1", "kind": "List", "items": objects}),
+    let answer = if objects.len() == 1 && !has_list {
+        objects.remove(0)
+    } else {
+        json!({"apiVersion": "v1", "kind": "List", "items": objects})
     };
     output::print(format, &answer, || tables.join("\n"))?;
     Ok(ExitCode::SUCCESS)

@@ -103,10 +103,7 @@ pub fn report(faults: &Faults) -> Result<()> {
             HealthState::AtRisk => "is at risk",
             _ => "reports no health",
         };
-        let symptom = object
-            .symptom
-            .map(|it| format!(": {it}"))
-            .unwrap_or_default();
+        let symptom = object.symptom.map_or_default(|it| format!(": {it}"));
         output::line(&output::escape(&format!(
             "{} {state}{symptom}.",
             event_text::key(&object.key)

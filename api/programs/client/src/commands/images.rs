@@ -106,8 +106,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let scope = args
         .namespace
         .as_ref()
-        .map(|name| format!("/namespaces/{}", escape(name)))
-        .unwrap_or_default();
+        .map_or_default(|name| format!("/namespaces/{}", escape(name)));
     let mut at_start = |page: Value| row_objects(&page).for_each(|pod| runs.see(pod, true));
     match client
         .pages(

@@ -82,9 +82,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 .map(|last| (last.event.first - 1).to_string())
         }
     };
-    let at = at
-        .map(|at| format!("/at/{}", escape(&at)))
-        .unwrap_or_default();
+    let at = at.map_or_default(|at| format!("/at/{}", escape(&at)));
     let mut path = format!(
         "{at}{}/log?container={}&previous={}&timestamps={}",
         target.path(),

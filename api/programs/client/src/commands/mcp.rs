@@ -176,9 +176,10 @@ fn cut(mut text: String, max_bytes: usize) -> String {
 fn content(text: &str) -> Vec<ContentBlock> {
     let mut visible = String::new();
     for character in text.chars() {
-        match protocol::is_invisible(character) && !matches!(character, '\n' | '\t') {
-            true => visible += &format!("\\u{:04x}", u32::from(character)),
-            false => visible.push(character),
+        if protocol::is_invisible(character) && !matches!(character, '\n' | '\t') {
+            visible += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            visible.push(character)
         }
     }
     vec![ContentBlock::text(cut(visible, MAX_ANSWER_BYTES))]

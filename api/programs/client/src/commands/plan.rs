@@ -235,8 +235,7 @@ fn row(items: &[PlanItem]) -> Vec<String> {
     let mut pods = first
         .owner
         .as_ref()
-        .map(|_| items.len().to_string())
-        .unwrap_or_default();
+        .map_or_default(|_| items.len().to_string());
     if first.owner.is_some()
         && !matches!(
             first.consequence,

@@ -96,9 +96,10 @@ impl<'a> Quorum<'a> {
     fn judge(&self) -> Majority {
         let source = self.source;
         if has_lost_majority(source) {
-            return match self.may_others_serve() {
-                true => Majority::Unknown,
-                false => Majority::Lost,
+            return if self.may_others_serve() {
+                Majority::Unknown
+            } else {
+                Majority::Lost
             };
         }
         if source.leader.is_some() {

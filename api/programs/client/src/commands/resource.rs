@@ -47,10 +47,7 @@ impl Target {
                 continue;
             }
             let list = client.get(&path).await?;
-            let resources = list["resources"]
-                .as_array()
-                .map(Vec::as_slice)
-                .unwrap_or_default();
+            let resources = list["resources"].as_array().map_or_default(Vec::as_slice);
             if let Some(found) = resources.iter().find(|resource| is_called(resource, kind)) {
                 return Ok(target(
                     group,
@@ -157,11 +154,7 @@ async fn groups(client: &Client) -> Result<Vec<(String, String, String)>> {
         .get("/apis")
         .await
         .context("failed to list the API groups")?;
-    for group in list["groups"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default()
-    {
+    for group in list["groups"].as_array().map_or_default(Vec::as_slice) {
         let group_version = text(&group["preferredVersion"], "groupVersion");
         found.push((
             text(group, "name").to_string(),

@@ -152,9 +152,10 @@ async fn confirm(client: &Client, asked: &RetentionRequest, consent: &Consent) -
     for (resource, horizon) in [("", change.horizon)].into_iter().chain(resources) {
         losses.extend(loss(client, resource, horizon).await);
     }
-    match losses.is_empty() {
-        true => Ok(()),
-        false => consent.require(&losses.join(" ")).await,
+    if losses.is_empty() {
+        Ok(())
+    } else {
+        consent.require(&losses.join(" ")).await
     }
 }
 

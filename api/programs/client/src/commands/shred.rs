@@ -74,9 +74,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let answer: Received<Shredded> = client.ask(Method::POST, &path).await?;
     let unreached = unreached(&answer);
     output::print(args.connection.output, &answer, || {
-        let current = match answer.exists {
-            true => " Its current version stays readable.",
-            false => "",
+        let current = if answer.exists {
+            " Its current version stays readable."
+        } else {
+            ""
         };
         format!(
             "Shredded {} versions of the Secret {}/{} at revision {}.{current}\n{}A backup keeps the old keys until it is written to again.\n",
@@ -87,9 +88,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             unreached.concat(),
         )
     })?;
-    Ok(match unreached.is_empty() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    Ok(if unreached.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     })
 }
 

@@ -368,15 +368,16 @@ mod tests {
     fn summary(servers: Vec<Value>) -> Summary {
         let report = |server: Value| {
             let text = |field| types::json::text(&server[field]).to_owned();
-            match server["error"].is_null() {
-                true => Report::Answered(crate::commands::message(&server)),
-                false => Report::Failed(Failure {
+            if server["error"].is_null() {
+                Report::Answered(crate::commands::message(&server))
+            } else {
+                Report::Failed(Failure {
                     name: text("name"),
                     url: text("url"),
                     error: text("error"),
                     rejected: false,
                     in_kubeconfig: server["inKubeconfig"] != false,
-                }),
+                })
             }
         };
         super::summary(servers.into_iter().map(report).collect())

@@ -88,8 +88,7 @@ async fn progress(client: &Client) -> Result<Progress> {
         progress.cannot_lose = quorum.voters_at_risk().to_vec();
         progress.not_counted = quorum
             .resilience()
-            .map(super::quorum_note::not_counted)
-            .unwrap_or_default();
+            .map_or_default(super::quorum_note::not_counted);
     }
     Ok(progress)
 }

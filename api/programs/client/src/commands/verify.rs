@@ -152,7 +152,7 @@ async fn verify(server: &Server, query: &str) -> Result<Verification, RequestErr
     let mut last = None;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| server.invalid_response(error))?;
-        buffer.extend_from_slice(frame.data_ref().map(|data| &data[..]).unwrap_or_default());
+        buffer.extend_from_slice(frame.data_ref().map_or_default(|data| &data[..]));
         while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = buffer.drain(..=end).collect();
             match serde_json::from_slice(&line).map_err(|error| server.invalid_response(error))? {

@@ -148,7 +148,7 @@ fn text(target: &str, answer: &Chain, contents: String) -> String {
 
     let diagnosis = answer.diagnosis.as_deref();
     let state = answer.state.as_deref();
-    let mut middle = contents + &state.map(|it| present(it, diagnosis)).unwrap_or_default();
+    let mut middle = contents + &state.map_or_default(|it| present(it, diagnosis));
     // A pod's placement is an answer of its own, with its own bounds.
     let lines = text.lines().count() + middle.lines().count();
     middle.extend(
@@ -244,9 +244,10 @@ fn causes(answer: &Chain) -> String {
     }
     if let Some(last) = chain.last().filter(|_| !answer.complete) {
         let cause = last.event.cause.revision;
-        text.push_str(&match answer.forbidden {
-            true => "\nbecause of a change to an object that you may not read\n".to_owned(),
-            false => format!("\nbecause revision {cause}, which is too far back to show\n"),
+        text.push_str(&if answer.forbidden {
+            "\nbecause of a change to an object that you may not read\n".to_owned()
+        } else {
+            format!("\nbecause revision {cause}, which is too far back to show\n")
         });
     }
     text

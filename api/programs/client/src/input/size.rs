@@ -9,7 +9,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
     }
     let invalid =
         || format!("invalid size '{text}': expected a value such as 1048576, 64Mi, 1.5GiB or 5G");
-    let number = text.strip_suffix('B').unwrap_or(text);
+    let number = text.trim_suffix('B');
     // Kubernetes writes kilo as `k`.
     let number = match number.strip_suffix('K') {
         Some(digits) => format!("{digits}k"),

@@ -47,9 +47,7 @@ async fn resolve(text: &str, parsed: Parsed, client: Option<&Client>) -> Result<
         (Parsed::Instant(time) | Parsed::Local(time), _) => time,
     };
     let time = rfc3339(time);
-    let reading = ambiguity(text)
-        .map(|it| format!(" ({it})"))
-        .unwrap_or_default();
+    let reading = ambiguity(text).map_or_default(|it| format!(" ({it})"));
     output::eprint_line(&format!(
         "Taking '{}' as {time}{reading}.",
         output::escape(text)

@@ -112,12 +112,12 @@ fn flag_for_format(command: &Command, format: &str) -> Option<&'static str> {
 
 /// `--as=ann`, `-nshop` and `-n=shop` have their values attached.
 fn split(word: &str) -> (&str, Option<&str>) {
-    let parts = match word.starts_with("--") {
-        true => word.split_once('='),
-        false => word
-            .split_at_checked(2)
+    let parts = if word.starts_with("--") {
+        word.split_once('=')
+    } else {
+        word.split_at_checked(2)
             .filter(|(_, value)| !value.is_empty())
-            .map(|(name, value)| (name, value.trim_start_matches('='))),
+            .map(|(name, value)| (name, value.trim_start_matches('=')))
     };
     parts.map_or((word, None), |(name, value)| (name, Some(value)))
 }

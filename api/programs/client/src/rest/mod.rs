@@ -242,9 +242,10 @@ impl Client {
         accept: &'a str,
         body: Bytes,
     ) -> Result<Response<Incoming>, RequestError> {
-        let kind = match method.is_safe() {
-            true => RequestKind::Idempotent,
-            false => RequestKind::NonIdempotent,
+        let kind = if method.is_safe() {
+            RequestKind::Idempotent
+        } else {
+            RequestKind::NonIdempotent
         };
         self.with_failover(kind, |server| {
             let sent = server.exchange_as(method.clone(), path, accept, body.clone());

@@ -149,14 +149,13 @@ impl Transport {
             header::USER_AGENT,
             HeaderValue::from_static(concat!("reckon/", env!("CARGO_PKG_VERSION"))),
         );
-        self.http
-            .clone()
-            .oneshot(request)
-            .await
-            .map_err(|error| match error.is_connect() {
-                true => TransportError::Connect(RootCause(&error).to_string()),
-                false => TransportError::Exchange(RootCause(&error).to_string()),
-            })
+        self.http.clone().oneshot(request).await.map_err(|error| {
+            if error.is_connect() {
+                TransportError::Connect(RootCause(&error).to_string())
+            } else {
+                TransportError::Exchange(RootCause(&error).to_string())
+            }
+        })
     }
 }
 

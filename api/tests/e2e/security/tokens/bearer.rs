@@ -65,7 +65,7 @@ impl Bearer {
         if !token.is_empty() {
             request = request.header("authorization", format!("Bearer {token}"));
         }
-        let body = Full::from(body.map(|body| body.to_string()).unwrap_or_default());
+        let body = Full::from(body.map_or_default(|body| body.to_string()));
         let answer = self.client.request(request.body(body).unwrap());
         let answer = async { tokio::time::timeout(Duration::from_secs(limit_s), answer).await };
         self.runtime.block_on(answer).ok().map(Result::unwrap)

@@ -45,11 +45,14 @@ impl Group {
 
     /// `record` is None for an event that changed no API object.
     pub fn of(event: &Envelope, record: Option<&ChangeRecord>) -> Self {
-        let place = |key: &Key| match *key == Key::namespace_object(key.name.clone()) {
-            true => (key.resource.clone(), key.name.clone()),
-            false => (key.resource.clone(), key.namespace.clone()),
+        let place = |key: &Key| {
+            if *key == Key::namespace_object(key.name.clone()) {
+                (key.resource.clone(), key.name.clone())
+            } else {
+                (key.resource.clone(), key.namespace.clone())
+            }
         };
-        let (resource, namespace) = record.map(|record| place(&record.key)).unwrap_or_default();
+        let (resource, namespace) = record.map_or_default(|record| place(&record.key));
         Self {
             writer: event.actor.name().clone(),
             impersonator: event.actor.impersonator().cloned(),

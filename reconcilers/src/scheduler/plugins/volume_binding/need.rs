@@ -117,11 +117,12 @@ impl VolumeBinding {
 fn usable_claim(cycle: &Cycle<'_>, named: &PodClaim) -> Result<Claim, String> {
     let name = &named.name;
     let Some(cached) = cycle.world.get(&named.key(&cycle.cached.object.key)) else {
-        return Err(match named.ephemeral {
-            true => format!(
+        return Err(if named.ephemeral {
+            format!(
                 "waiting for ephemeral volume controller to create the persistentvolumeclaim \"{name}\""
-            ),
-            false => format!("persistentvolumeclaim \"{name}\" not found"),
+            )
+        } else {
+            format!("persistentvolumeclaim \"{name}\" not found")
         });
     };
     let claim = Claim::read(cached)

@@ -135,9 +135,10 @@ pub(super) fn plan<'a>(
         .iter()
         .filter(|it| it.is_waiting && !held.contains(it.meta.uid.as_str()))
     {
-        let is_done = match item.is_namespace() {
-            true => is_complete && !occupied.contains(&item.meta.name),
-            false => is_complete || item.meta.as_owner() == OwnerState::Waits,
+        let is_done = if item.is_namespace() {
+            is_complete && !occupied.contains(&item.meta.name)
+        } else {
+            is_complete || item.meta.as_owner() == OwnerState::Waits
         };
         let others = Vec::from_iter(
             item.meta

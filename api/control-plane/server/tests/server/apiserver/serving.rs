@@ -111,9 +111,12 @@ async fn a_full_queue_tells_callers_to_come_again() {
     // A follower's clients: the leader's queue is full, or the follower's own way to the leader.
     for leads_narrow in [true, false] {
         for limits in [bytes, proposals] {
-            let setup = |narrow: bool| match narrow {
-                true => Setup::queueing(limits),
-                false => Setup::default(),
+            let setup = |narrow: bool| {
+                if narrow {
+                    Setup::queueing(limits)
+                } else {
+                    Setup::default()
+                }
             };
             let setups = [leads_narrow, !leads_narrow, !leads_narrow].map(setup);
             let servers = cluster_of(setups.into()).await;

@@ -9,7 +9,7 @@ use replica::level_floor::FLOOR;
 use replica::log_version::METHOD_LOG_VERSION;
 use replica::membership::stored;
 use replica::{Draft, ProposeError};
-use seams::{Handler, MemoryHub, PeerIdentity, Refusal, RefusalCode};
+use seams::{ByteStream, Handler, MemoryHub, PeerIdentity, Refusal, RefusalCode};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,15 @@ impl Handler for Answer {
         let silent = || Refusal::new(RefusalCode::Unavailable, "silent");
         let level = self.0.ok_or_else(silent)?;
         Ok(Bytes::copy_from_slice(&level.to_le_bytes()))
+    }
+
+    async fn stream(
+        &self,
+        _: &PeerIdentity,
+        method: &str,
+        _: Bytes,
+    ) -> Result<ByteStream, Refusal> {
+        Err(Refusal::new(RefusalCode::UnknownMethod, method))
     }
 }
 

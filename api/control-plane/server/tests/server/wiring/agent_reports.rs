@@ -53,9 +53,10 @@ impl Agent {
 
     async fn greet(server: &Server, hello: Hello) -> Result<Self, String> {
         let node = &hello.node_name;
-        let (common_name, group) = match hello.simulated {
-            true => ("simulator".to_owned(), "system:simulated-nodes"),
-            false => (format!("system:node:{node}"), "system:nodes"),
+        let (common_name, group) = if hello.simulated {
+            ("simulator".to_owned(), "system:simulated-nodes")
+        } else {
+            (format!("system:node:{node}"), "system:nodes")
         };
         let identity = AgentIdentity {
             common_name,

@@ -108,17 +108,19 @@ impl Webhook {
                 Err(error) => errors.push(error),
             }
         }
-        match errors.is_empty() {
-            true => Ok(true),
-            false => Err(admission::rbac::aggregate(&errors)),
+        if errors.is_empty() {
+            Ok(true)
+        } else {
+            Err(admission::rbac::aggregate(&errors))
         }
     }
 
     fn failure(&self, error: &str) -> Answer {
         Answer {
-            decision: match self.settings.denies_on_failure {
-                true => Decision::Deny(String::new()),
-                false => Decision::NoOpinion(String::new()),
+            decision: if self.settings.denies_on_failure {
+                Decision::Deny(String::new())
+            } else {
+                Decision::NoOpinion(String::new())
             },
             error: Some(format!(
                 "authorization webhook {:?}: {error}",
@@ -128,9 +130,10 @@ impl Webhook {
     }
 
     fn remember(&self, question: String, answer: &Answer) {
-        let ttl = match answer.decision.is_allowed() {
-            true => self.settings.authorized_ttl,
-            false => self.settings.unauthorized_ttl,
+        let ttl = if answer.decision.is_allowed() {
+            self.settings.authorized_ttl
+        } else {
+            self.settings.unauthorized_ttl
         };
         let now = Instant::now();
         let Some(expiry) = now.checked_add(ttl) else {

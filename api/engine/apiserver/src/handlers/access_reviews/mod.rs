@@ -87,11 +87,12 @@ fn place(review: &mut Value, namespace: &str) -> Result<(), StatusError> {
         return Ok(());
     }
     metadata.insert("namespace".into(), json!(namespace));
-    match ["", namespace].contains(&text(&own)) {
-        true => Ok(()),
-        false => Err(StatusError::bad_request(
+    if ["", namespace].contains(&text(&own)) {
+        Ok(())
+    } else {
+        Err(StatusError::bad_request(
             "the namespace of the provided object does not match the namespace sent on the request",
-        )),
+        ))
     }
 }
 

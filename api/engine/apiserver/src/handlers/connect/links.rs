@@ -69,9 +69,10 @@ impl Links<'_> {
                 return Ok(Response::from_parts(parts, whole.boxed_unsync()));
             }
         }
-        let rewritten = match is_gzip {
-            true => gunzip(&received).and_then(|page| self.in_page(&page)),
-            false => self.in_page(&received),
+        let rewritten = if is_gzip {
+            gunzip(&received).and_then(|page| self.in_page(&page))
+        } else {
+            self.in_page(&received)
         };
         if rewritten.is_some() {
             parts.headers.remove(header::CONTENT_LENGTH);

@@ -69,9 +69,10 @@ pub(super) async fn serve(
         forward::set(request.headers_mut(), HeaderName::from_static(name), value);
     }
     let path = format!("{}{query}", if path.is_empty() { "/" } else { path });
-    let (backend, tunnel) = match is_node {
-        true => ("the node", node::open(call, to).await?),
-        false => ("the pod", open(call, to).await?),
+    let (backend, tunnel) = if is_node {
+        ("the node", node::open(call, to).await?)
+    } else {
+        ("the pod", open(call, to).await?)
     };
     let response = forward::send(backend, tunnel, request, &path).await?;
     let links = Links {
@@ -102,9 +103,10 @@ async fn admit(call: &RequestContext, target: &Target, path: &str) -> Result<Str
 
 /// The path up to `proxy`, and the rest, both still percent-encoded.
 fn split_path(path: &str, is_node: bool) -> Option<(&str, &str)> {
-    let slashes = match is_node {
-        true => NODE_PREFIX_SLASHES,
-        false => NAMESPACED_PREFIX_SLASHES,
+    let slashes = if is_node {
+        NODE_PREFIX_SLASHES
+    } else {
+        NAMESPACED_PREFIX_SLASHES
     };
     let rest = path.match_indices('/').nth(slashes);
     let at = rest.map_or(path.len(), |(at, _)| at);

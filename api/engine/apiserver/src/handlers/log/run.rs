@@ -28,14 +28,17 @@ pub(super) fn attempt(pod: &Value, asked: &LogsRequest) -> Result<u32, StatusErr
         status["restartCount"].as_u64().unwrap_or(0) as u32,
         &status["lastState"]["terminated"],
     );
-    match asked.previous {
-        false => Ok(latest),
-        true if last.is_null() => Err(StatusError::bad_request(format!(
+    if !asked.previous {
+        Ok(latest)
+    } else if last.is_null() {
+        Err(StatusError::bad_request(format!(
             "previous terminated container {:?} in pod {:?} not found",
             asked.container, asked.pod
-        ))),
+        )))
+    } else if last["containerID"] == status["containerID"] {
         // During a back-off, the latest run is the previous one.
-        true if last["containerID"] == status["containerID"] => Ok(latest),
-        true => Ok(latest.saturating_sub(1)),
+        Ok(latest)
+    } else {
+        Ok(latest.saturating_sub(1))
     }
 }

@@ -116,9 +116,12 @@ async fn send(
         .max_message_size(Some(CLIENT_MESSAGE_BYTES_MAX))
         .max_frame_size(Some(CLIENT_MESSAGE_BYTES_MAX));
     let mut socket = WebSocketStream::from_raw_socket(client, Role::Server, Some(config)).await;
-    let message = |data: Bytes| match base64 {
-        true => Message::text(STANDARD.encode(data)),
-        false => Message::Binary(data),
+    let message = |data: Bytes| {
+        if base64 {
+            Message::text(STANDARD.encode(data))
+        } else {
+            Message::Binary(data)
+        }
     };
     // As in Kubernetes, an empty message shows that the stream is open.
     socket.send(message(Bytes::new())).await?;

@@ -16,9 +16,10 @@ const VERBS: [&str; 2] = ["get", "list"];
 pub(crate) fn with_group(catalog: &Catalog, document: &Value) -> Value {
     let mut document = document.clone();
     if is_for(catalog, GROUP) {
-        let (field, entry) = match document["kind"] == "APIGroupList" {
-            true => ("groups", group_entry()),
-            false => ("items", aggregated_entry()),
+        let (field, entry) = if document["kind"] == "APIGroupList" {
+            ("groups", group_entry())
+        } else {
+            ("items", aggregated_entry())
         };
         let builtin = items(&Catalog::builtin().discovery().groups()["groups"]).len();
         let groups = ensure_list(&mut document[field]);

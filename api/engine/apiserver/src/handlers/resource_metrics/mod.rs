@@ -66,9 +66,10 @@ pub(crate) async fn serve(
     };
     blocking(|| {
         let now = call.replica().now();
-        let mut items = match is_pods {
-            true => objects::pods(&view, &reports, &selects, now),
-            false => objects::nodes(&view, &reports, &selects, now),
+        let mut items = if is_pods {
+            objects::pods(&view, &reports, &selects, now)
+        } else {
+            objects::nodes(&view, &reports, &selects, now)
         };
         if !path.name.is_empty() && items.is_empty() {
             return Err(no_metrics(path));

@@ -246,8 +246,9 @@ async fn due(bookmark: &mut Option<Pin<Box<Sleep>>>) {
 }
 
 async fn drain_poll(draining: bool) {
-    match draining {
-        true => Box::pin(sleep(DRAIN_POLL)).await,
-        false => std::future::pending().await,
+    if draining {
+        Box::pin(sleep(DRAIN_POLL)).await
+    } else {
+        std::future::pending().await
     }
 }

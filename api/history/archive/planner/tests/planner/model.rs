@@ -235,9 +235,10 @@ impl Model {
             }
             (Action::VerifyMerge { parts, .. }, stray) => {
                 for part in parts {
-                    match show(&[part]) == stray {
-                        true => inventory.set_state(part, SegmentState::Stray),
-                        false => inventory.set_state(part, SegmentState::Replaced),
+                    if show(&[part]) == stray {
+                        inventory.set_state(part, SegmentState::Stray)
+                    } else {
+                        inventory.set_state(part, SegmentState::Replaced)
                     }
                 }
             }

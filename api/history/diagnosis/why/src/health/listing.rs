@@ -89,7 +89,7 @@ fn is_part(moment: &Moment, key: &Key) -> Result<bool, StatusError> {
     if ![REPLICA_SETS, JOBS].contains(&&*key.resource) {
         return Ok(false);
     }
-    let object = moment.get(key)?.map(|it| it.to_value()).unwrap_or_default();
+    let object = moment.get(key)?.map_or_default(|it| it.to_value());
     Ok(items(&object["metadata"]["ownerReferences"])
         .iter()
         .any(|owner| owner["kind"] == "Deployment" || owner["kind"] == "CronJob"))

@@ -162,9 +162,10 @@ fn render(
         .chain(repeated)
     {
         for value in values {
-            match value.starts_with('-') {
-                true => words.push(format!("{flag}={value}")),
-                false => words.extend([flag.to_owned(), value]),
+            if value.starts_with('-') {
+                words.push(format!("{flag}={value}"))
+            } else {
+                words.extend([flag.to_owned(), value])
             }
         }
     }

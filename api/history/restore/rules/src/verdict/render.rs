@@ -792,7 +792,7 @@ fn snapshot(
     }: &Snapshot,
 ) -> String {
     let age = moment.map(|it| kinds::age::human(it.since_ms(*taken)));
-    let age = age.map_or_else(String::new, |age| format!(", {age} before the moment"));
+    let age = age.map_or_default(|age| format!(", {age} before the moment"));
     format!("the VolumeSnapshot {name} (taken at {taken}{age})")
 }
 

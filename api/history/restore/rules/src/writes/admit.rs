@@ -83,9 +83,10 @@ impl Planner<'_> {
         let kind = write.kind.clone();
         let mut transaction = Transaction::new(self.inputs.env, self.overlay.clone());
         let masked = self.refusal_mask(&write);
-        let written = match self.inputs.is_mirror {
-            true => transaction.write_foreign(write).map_err(masked)?,
-            false => transaction.write(write).map_err(masked)?,
+        let written = if self.inputs.is_mirror {
+            transaction.write_foreign(write).map_err(masked)?
+        } else {
+            transaction.write(write).map_err(masked)?
         };
         if written.effect == Effect::Unchanged {
             return Ok(None);

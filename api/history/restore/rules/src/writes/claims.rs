@@ -126,9 +126,10 @@ impl Planner<'_> {
         update.new = self.prepared(update.write.clone())?;
         // The live object's value may mean something else, such as having no address at all.
         let wants = |object: &Value| strategy.wants(&mut object.clone(), &[false]).len();
-        match wants(&update.new) < wants(&update.wanted) {
-            true => Err(refusal),
-            false => Ok(()),
+        if wants(&update.new) < wants(&update.wanted) {
+            Err(refusal)
+        } else {
+            Ok(())
         }
     }
 

@@ -58,9 +58,10 @@ impl Planner<'_> {
         let Some(version) = self.returning_version(past, &was)? else {
             return Ok(None);
         };
-        let was = match Arc::ptr_eq(&version, past) {
-            true => Some(was),
-            false => self.open_or_skip(kind, &version)?,
+        let was = if Arc::ptr_eq(&version, past) {
+            Some(was)
+        } else {
+            self.open_or_skip(kind, &version)?
         };
         let Some((mut object, was)) =
             was.and_then(|was| Some((self.object_to_create(kind, key, &was)?, was)))
@@ -197,9 +198,10 @@ impl Planner<'_> {
         } else if kind.definition.is_some() && !self.inputs.request.without_status {
             // A status that was written during the deletion describes that.
             let last = alive;
-            let last = match kind.webhook().is_none() || last["apiVersion"] == was["apiVersion"] {
-                true => &kind.from_storage(last)?,
-                false => was,
+            let last = if kind.webhook().is_none() || last["apiVersion"] == was["apiVersion"] {
+                &kind.from_storage(last)?
+            } else {
+                was
             };
             if let Some(status) = last.get("status") {
                 new["status"] = status.clone();

@@ -61,9 +61,10 @@ impl<'a> Doomed<'a> {
         if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] != "Delete" {
             return;
         }
-        let kept = match to_any_size {
-            true => 0..0,
-            false => set_claims::ordinals(spec),
+        let kept = if to_any_size {
+            0..0
+        } else {
+            set_claims::ordinals(spec)
         };
         for prefix in set_claims::prefixes(&set.name, spec) {
             self.scaled

@@ -241,7 +241,7 @@ impl Planner<'_> {
             if !is_needed || view.get(key).is_some_and(|live| !live.is_terminating()) {
                 continue;
             }
-            let was = past.get(key)?.map(|was| was.to_value()).unwrap_or_default();
+            let was = past.get(key)?.map_or_default(|was| was.to_value());
             let mut owners = Vec::from_iter(owners::all(catalog, &was).map(|owner| owner.key));
             let sets = created.range(Key::new(STATEFUL_SETS, key.namespace.clone(), "")..);
             for set in sets.take_while(|set| {

@@ -349,9 +349,10 @@ impl<'a> Planner<'a> {
         if caller.is_administrator() {
             return;
         }
-        let at = match self.inputs.is_upload || self.inputs.request.undo.is_some() {
-            true => self.inputs.view.revision,
-            false => self.inputs.past.revision(),
+        let at = if self.inputs.is_upload || self.inputs.request.undo.is_some() {
+            self.inputs.view.revision
+        } else {
+            self.inputs.past.revision()
         };
         // A live object whose past the caller does not reach must not count as newer.
         let is_readable = |key: &Key| caller.sees(key) && self.inputs.reader.reaches(key, at);

@@ -162,7 +162,7 @@ impl Planner<'_> {
 
         let shown_at = |revision: u64| -> Read<Value> {
             let object = inputs.reader.object(&live.key, revision)?;
-            Ok(object.map(|it| inputs.shown(&it)).unwrap_or_default())
+            Ok(object.map_or_default(|it| inputs.shown(&it)))
         };
         let written = shown_at(newest.record.revision)?;
         if !manager.wants(present) || !manager.notices(&written, present, target) {
@@ -336,7 +336,7 @@ impl Planner<'_> {
     /// In plaintext, because a Secret's annotations are encrypted.
     fn planned_or_live(&self, key: &Key) -> Value {
         let object = self.overlay.get(key).or(self.inputs.view.get(key));
-        object.map(|it| self.inputs.shown(it)).unwrap_or_default()
+        object.map_or_default(|it| self.inputs.shown(it))
     }
 }
 

@@ -59,16 +59,18 @@ impl Planner<'_> {
                 && !current.is_terminating();
             // The garbage collector is about to delete a dependent whose owner is gone.
             let is_going = current.is_terminating() || !now.exists(self.inputs.view);
-            match is_going && self.is_history(kind, &then, &was)? {
-                true => self.wait_until_gone(current),
-                false if is_selected_edit => self.note(
+            if is_going && self.is_history(kind, &then, &was)? {
+                self.wait_until_gone(current)
+            } else if is_selected_edit {
+                self.note(
                     key,
                     Reason::Exempt {
                         why: Exemption::Controlled,
                         is_named: true,
                     },
-                ),
-                false => self.leave_if_unnamed(key, Exemption::Controlled),
+                )
+            } else {
+                self.leave_if_unnamed(key, Exemption::Controlled)
             }
             return Ok(None);
         }

@@ -20,9 +20,10 @@ impl Planner<'_> {
     pub(super) fn bind_volumes(&mut self) -> Result<(), StatusError> {
         let (mut steps, mut bound) = (Vec::new(), BTreeSet::new());
         for step in std::mem::take(&mut self.plan.steps) {
-            let binding = match step.key.resource == CLAIMS && step.action != Action::Delete {
-                true => self.binding(&step.key)?,
-                false => None,
+            let binding = if step.key.resource == CLAIMS && step.action != Action::Delete {
+                self.binding(&step.key)?
+            } else {
+                None
             };
             let binding = binding.map(|binding| Step {
                 joins_previous: true,
@@ -50,8 +51,7 @@ impl Planner<'_> {
             .inputs
             .past
             .get(key)?
-            .map(|was| was.to_value())
-            .unwrap_or_default();
+            .map_or_default(|was| was.to_value());
         if volume_of(&was).as_ref() != Some(&volume) {
             return Ok(None);
         }

@@ -130,9 +130,10 @@ impl Planner<'_> {
             return Ok(None);
         };
         let write = Write::new(kind, key.clone(), Operation::Update(new));
-        let admitted = match needs_rights {
-            true => self.admit(Action::Update, write),
-            false => self.admit_without_rights(Action::Update, write),
+        let admitted = if needs_rights {
+            self.admit(Action::Update, write)
+        } else {
+            self.admit_without_rights(Action::Update, write)
         };
         let admitted = admitted.map_err(|refusal| {
             let mut status = *refusal.status;

@@ -205,8 +205,7 @@ impl Cluster {
         self.history
             .view()
             .get(&key)
-            .map(|it| it.to_value())
-            .unwrap_or_default()
+            .map_or_default(|it| it.to_value())
     }
 
     pub fn line(&mut self, line: &str) -> Vec<String> {

@@ -45,7 +45,7 @@ fn rules_select_by_every_field_and_in_equivalent_versions() {
             let kind = criteria.matches(&request, &cluster.overlay(), &Decoded::default());
             let kind = kind.unwrap();
             assert!(kind.is_none() || criteria.names(request.kind, subresource, request.operation));
-            kind.map(|kind| kind.api_version()).unwrap_or_default()
+            kind.map_or_default(|kind| kind.api_version())
         };
         let (rules, own) = ([rule(patch)], request.kind.api_version());
         assert_eq!(

@@ -10,9 +10,10 @@ fn cluster(policy: &Value, binding: &str) -> Cluster {
 
 /// An expression that begins with a bracket is a JSON patch.
 fn mutates(expressions: &[&str]) -> Value {
-    let mutation = |source: &&str| match source.starts_with('[') {
-        true => json!({"patchType": "JSONPatch", "jsonPatch": {"expression": source}}),
-        false => {
+    let mutation = |source: &&str| {
+        if source.starts_with('[') {
+            json!({"patchType": "JSONPatch", "jsonPatch": {"expression": source}})
+        } else {
             json!({"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": source}})
         }
     };

@@ -23,7 +23,7 @@ impl Cluster {
     /// Why a ConfigMap is denied; empty if it is admitted.
     fn denial(&self) -> String {
         let error = self.validate("configmaps", &mut Vec::new()).err();
-        let message = error.map(|error| error.message).unwrap_or_default();
+        let message = error.map_or_default(|error| error.message);
         message.trim_start_matches(DENIED).to_owned()
     }
 }

@@ -51,9 +51,10 @@ impl Plugin for NodeRestriction {
         cluster: &Overlay,
         _: &mut Effects,
     ) -> Checked<()> {
-        match request.verb == Verb::Delete || request.origin == Origin::Restore {
-            true => check(request, object, cluster),
-            false => Ok(()),
+        if request.verb == Verb::Delete || request.origin == Origin::Restore {
+            check(request, object, cluster)
+        } else {
+            Ok(())
         }
     }
 
@@ -93,7 +94,7 @@ fn check(request: &Attributes, object: &Value, cluster: &Overlay) -> Checked<()>
         "resource.k8s.io/resourceslices" => slice_refusal(node, request, object),
         types::certificates::POD_REQUESTS => {
             pod_certificates::check(node, &request.key.namespace, &object["spec"], &|key| {
-                cluster.get(key).map(|it| it.to_value()).unwrap_or_default()
+                cluster.get(key).map_or_default(|it| it.to_value())
             })
             .err()
         }

@@ -39,11 +39,12 @@ pub(super) fn check(
 pub(super) fn check_eviction(node: &str, request: &Request, cluster: &Overlay) -> Checked<()> {
     let pod = cluster.get(&Key::new("pods", request.namespace, request.name));
     let pod = pod.ok_or_else(|| StatusError::not_found("", "pods", request.name))?;
-    match is_on(node, &pod.to_value()) {
-        true => Ok(()),
-        false => Err(request.forbidden(&format!(
+    if is_on(node, &pod.to_value()) {
+        Ok(())
+    } else {
+        Err(request.forbidden(&format!(
             "node {node} can only evict pods with spec.nodeName set to itself"
-        ))),
+        )))
     }
 }
 

@@ -48,7 +48,7 @@ impl PodSecurityConfig {
             return Err(format!("expected apiVersion {GROUP}/v1 and kind {KIND}"));
         }
         let is_known = |name: &&String| {
-            let mode = name.strip_suffix("-version").unwrap_or(name);
+            let mode = name.trim_suffix("-version");
             matches!(mode, "enforce" | "audit" | "warn")
         };
         if let Some(name) = document.defaults.keys().find(|name| !is_known(name)) {

@@ -17,9 +17,7 @@ fn update(cluster: &Cluster, part: Subresource, patch: &str) -> String {
         ..write("pods", "p", Update(changed))
     };
     let refusal = cluster.prepare(cluster.overlay(), vec![write]).err();
-    let refusal = refusal
-        .map(|refusal| refusal.to_string())
-        .unwrap_or_default();
+    let refusal = refusal.map_or_default(|refusal| refusal.to_string());
     refusal.replace("pods \"p\" is forbidden: ", "")
 }
 

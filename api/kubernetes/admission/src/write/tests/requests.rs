@@ -71,9 +71,10 @@ impl Requester for Entitled {
     }
 
     fn decide(&self, _: &User, access: &Access) -> Decision {
-        match (&*access.verb, &*access.resource, &*access.name) == (self.1, "signers", self.2) {
-            true => Decision::Allow(String::new()),
-            false => Decision::NoOpinion(String::new()),
+        if (&*access.verb, &*access.resource, &*access.name) == (self.1, "signers", self.2) {
+            Decision::Allow(String::new())
+        } else {
+            Decision::NoOpinion(String::new())
         }
     }
 
@@ -111,9 +112,10 @@ fn approving_and_signing_need_a_right_on_the_signer() {
         ("", "", "{metadata: {annotations: {a: b}}}", None),
     ] {
         cluster.env.requester = Some(Arc::new(Entitled(ann.clone(), verb, signer)));
-        let (part, operation) = match patch == approve {
-            true => (Some(Subresource::Approval), Update(patched(&stored, patch))),
-            false => (None, Operation::Status(patched(&stored, patch))),
+        let (part, operation) = if patch == approve {
+            (Some(Subresource::Approval), Update(patched(&stored, patch)))
+        } else {
+            (None, Operation::Status(patched(&stored, patch)))
         };
         let write = Write {
             key: Key::new(RESOURCE, "", "a"),

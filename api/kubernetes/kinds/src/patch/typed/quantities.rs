@@ -41,9 +41,10 @@ fn inside(ty: &Type, list: &ListType, old: &Value, new: &mut Value) {
         (Type::Named(named), old, new) => keep_spelling(named.schema(), old, new),
         (Type::Map(ty), old, Value::Object(new)) => {
             for (key, new) in new {
-                match is_rounded(ty, &old[key], new) {
-                    true => *new = old[key].clone(),
-                    false => inner(ty, &old[key], new),
+                if is_rounded(ty, &old[key], new) {
+                    *new = old[key].clone();
+                } else {
+                    inner(ty, &old[key], new)
                 }
             }
         }

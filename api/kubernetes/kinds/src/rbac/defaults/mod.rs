@@ -98,9 +98,10 @@ fn object(kind: &str, key: Key) -> (Key, Value) {
 }
 
 fn binding(role: &Key, name: &str, subjects: &[&str]) -> (Key, Value) {
-    let (role_kind, kind, resource) = match role.namespace.is_empty() {
-        true => ("ClusterRole", "ClusterRoleBinding", CLUSTER_ROLE_BINDINGS),
-        false => ("Role", "RoleBinding", ROLE_BINDINGS),
+    let (role_kind, kind, resource) = if role.namespace.is_empty() {
+        ("ClusterRole", "ClusterRoleBinding", CLUSTER_ROLE_BINDINGS)
+    } else {
+        ("Role", "RoleBinding", ROLE_BINDINGS)
     };
     let (key, mut binding) = object(kind, Key::new(resource, role.namespace.clone(), name));
     if !subjects.is_empty() {

@@ -28,9 +28,10 @@ pub fn of(object: &Value) -> Value {
         spec.insert("replicas".to_owned(), json!(replicas));
     }
     let mut status = json!({"replicas": object["status"]["replicas"].as_i64().unwrap_or_default()});
-    let words = match object["kind"] == "ReplicationController" {
-        true => labels(&object["spec"]["selector"]),
-        false => selector(&object["spec"]["selector"]),
+    let words = if object["kind"] == "ReplicationController" {
+        labels(&object["spec"]["selector"])
+    } else {
+        selector(&object["spec"]["selector"])
     };
     if words != "<none>" {
         status["selector"] = words;

@@ -102,9 +102,10 @@ fn is_v1(object: &Value) -> bool {
 }
 
 fn in_v2(object: &Value) -> Cow<'_, Value> {
-    match is_v1(object) {
-        true => Cow::Owned(conversion::to_v2(object.clone())),
-        false => Cow::Borrowed(object),
+    if is_v1(object) {
+        Cow::Owned(conversion::to_v2(object.clone()))
+    } else {
+        Cow::Borrowed(object)
     }
 }
 

@@ -192,9 +192,10 @@ fn validate_amounts(limit: &Value, resource: &str, path: &str, found: &mut Findi
 }
 
 fn approximate(quantity: &Quantity) -> f64 {
-    match quantity.value() < i64::MAX / 1000 {
-        true => quantity.milli_value() as f64 / 1000.0,
-        false => quantity.value() as f64,
+    if quantity.value() < i64::MAX / 1000 {
+        quantity.milli_value() as f64 / 1000.0
+    } else {
+        quantity.value() as f64
     }
 }
 

@@ -237,7 +237,7 @@ fn url_problem(url: &str) -> Option<&'static str> {
         (url.contains(' '), "must not contain white-space"),
         (url.contains("//"), "must not contain double slash"),
         (
-            url.strip_suffix("/*").unwrap_or(url).contains('*'),
+            url.trim_suffix("/*").contains('*'),
             "wildcard can only do suffix matching",
         ),
     ];

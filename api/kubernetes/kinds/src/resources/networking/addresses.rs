@@ -12,9 +12,10 @@ fn without_leading_zeros(text: &str) -> String {
             rest => rest,
         }
     }
-    match text.contains(':') {
-        true => text.to_owned(),
-        false => text.split('.').map(trim).collect::<Vec<_>>().join("."),
+    if text.contains(':') {
+        text.to_owned()
+    } else {
+        text.split('.').map(trim).collect::<Vec<_>>().join(".")
     }
 }
 

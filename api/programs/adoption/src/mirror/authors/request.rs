@@ -141,10 +141,7 @@ pub fn author(event: &Value) -> Mirrored {
             .collect(),
         impersonator: impersonated.map(|_| short(&event["user"]["username"])),
         // The earlier ones come from headers, which a client can set.
-        address: items(&event["sourceIPs"])
-            .last()
-            .map(short)
-            .unwrap_or_default(),
+        address: items(&event["sourceIPs"]).last().map_or_default(short),
         user,
         client,
         ..Mirrored::default()

@@ -89,9 +89,10 @@ impl Tail {
     /// Finds its place again if the file was truncated or overwritten.
     pub fn check(&mut self) -> io::Result<()> {
         let file = &self.files[0];
-        let is_lost = match is_plain(file) {
-            true => self.cursor.head.is_some() && !is_at(file, &self.cursor),
-            false => self.files.len() == 1 && version(file)? != self.opened,
+        let is_lost = if is_plain(file) {
+            self.cursor.head.is_some() && !is_at(file, &self.cursor)
+        } else {
+            self.files.len() == 1 && version(file)? != self.opened
         };
         if is_lost {
             *self = Self::open(&self.path, Some(self.cursor.clone()))?;
@@ -209,9 +210,10 @@ fn mark(bytes: &[u8]) -> (usize, String) {
 fn bytes_before(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
     let start = offset.saturating_sub(length as u64);
     let mut bytes = vec![0; length];
-    match is_plain(file) {
-        true => file.read_exact_at(&mut bytes, start)?,
-        false => reader(file, start)?.read_exact(&mut bytes)?,
+    if is_plain(file) {
+        file.read_exact_at(&mut bytes, start)?
+    } else {
+        reader(file, start)?.read_exact(&mut bytes)?
     }
     Ok(bytes)
 }

@@ -142,18 +142,21 @@ impl Recorder {
             .resources()
             .filter(|name| !name.starts_with('~') && view.count(name) > 0)
         {
-            let namespaces = match followed.contains(&**name) {
-                true => BTreeSet::from_iter(view.list(name, None).map(|it| namespace_of(&it.key))),
-                false => [""].into(),
+            let namespaces = if followed.contains(&**name) {
+                BTreeSet::from_iter(view.list(name, None).map(|it| namespace_of(&it.key)))
+            } else {
+                [""].into()
             };
             for key in namespaces
                 .into_iter()
                 .map(|it| Key::new(name.clone(), it, ""))
             {
-                let reason = match scope.lacks(&key) {
-                    true => "it is excluded, or forbidden to the mirror",
-                    false if followed.contains(&**name) => continue,
-                    false => "the source does not serve the resource",
+                let reason = if scope.lacks(&key) {
+                    "it is excluded, or forbidden to the mirror"
+                } else if followed.contains(&**name) {
+                    continue;
+                } else {
+                    "the source does not serve the resource"
                 };
                 let part = apiserver::registry::mirror::scope::part(&key);
                 self.gaps.give_up(&part, self.gap_start(None), reason);

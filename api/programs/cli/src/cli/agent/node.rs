@@ -82,11 +82,11 @@ impl Flags {
         }
         let mut periods = self.shutdown_grace_period_by_pod_priority.clone();
         periods.sort_by_key(|period| period.priority);
-        if let Some(pair) = periods
-            .windows(2)
-            .find(|pair| pair[0].priority == pair[1].priority)
+        if let Some([period, _]) = periods
+            .array_windows()
+            .find(|[one, next]| one.priority == next.priority)
         {
-            let priority = pair[0].priority;
+            let priority = period.priority;
             bail!("--shutdown-grace-period-by-pod-priority has priority {priority} twice");
         }
         if let Some(total_s) = self.shutdown_grace_period {

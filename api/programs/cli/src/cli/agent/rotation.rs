@@ -34,9 +34,9 @@ use client::rest::Client;
 const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an administrator has to approve a request that is not approved automatically.
-const APPROVAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+const APPROVAL_TIMEOUT: Duration = Duration::from_mins(15);
 /// Until the servers delete the request.
-const SERVING_APPROVAL_TIMEOUT: Duration = Duration::from_secs(86_400);
+const SERVING_APPROVAL_TIMEOUT: Duration = Duration::from_hours(24);
 /// Short, because an address may pass to another machine. It is renewed before the usual alert, which fires a week before the end.
 const SERVING_LIFETIME_S: u64 = 90 * 86_400;
 const POLL_MIN: Duration = Duration::from_millis(250);

@@ -21,7 +21,7 @@ pub const FILE: &str = "serving.pem";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_secs(5))
-    .with_max_delay(Duration::from_secs(900))
+    .with_max_delay(Duration::from_mins(15))
     .without_max_times();
 
 #[derive(clap::Args)]

@@ -80,9 +80,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         progress.advance("Writing events", done, newest.saturating_sub(start));
     };
     let mut written = write(&archive, &source, None, told).await?;
-    let when = match args.new_base {
-        true => When::Now,
-        false => When::Due(Policy::default().base_bytes),
+    let when = if args.new_base {
+        When::Now
+    } else {
+        When::Due(Policy::default().base_bytes)
     };
     let holds: Result<HoldList, _> = client.read("/reckon/v1/holds").await;
     // If the holds are unknown, merging keeps every renewal.
@@ -165,9 +166,10 @@ fn print(
         answer["includesCa"] = json!(true);
     }
     output::print(args.connection.output, &answer, || {
-        let ca = match args.include_ca {
-            true => " The backup includes the encrypted CA; keep the passphrase elsewhere.",
-            false => "",
+        let ca = if args.include_ca {
+            " The backup includes the encrypted CA; keep the passphrase elsewhere."
+        } else {
+            ""
         };
         let what = match written.files {
             0 => "no new events".to_owned(),
@@ -181,13 +183,14 @@ fn print(
             }
             (None, false) => String::new(),
         };
-        let next = match is_read_back {
-            true => format!(
+        let next = if is_read_back {
+            format!(
                 "To recover the cluster from it: reckon recover --backup {url} --recovery-key-file FILE [--at REVISION|TIME]"
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "It is not known whether the cluster can be recovered from it. To find out: reckon backup verify --backup {url}"
-            ),
+            )
         };
         format!(
             "Backed up to revision {} at {url}: {what}.{base}{ca}\n{next}\n",

@@ -125,9 +125,10 @@ fn restore_ca(authority: &Authority, pki: &Path) -> Result<Outcome> {
                 .with_context(|| format!("failed to change the owner of {}", path.display()))?;
         }
     }
-    Ok(match missing.is_empty() {
-        true => Outcome::Present,
-        false => Outcome::Written,
+    Ok(if missing.is_empty() {
+        Outcome::Present
+    } else {
+        Outcome::Written
     })
 }
 

@@ -40,7 +40,7 @@ impl Source for ApiSource<'_> {
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        let from = from.map(|from| json!(from).to_string()).unwrap_or_default();
+        let from = from.map_or_default(|from| json!(from).to_string());
         let path = format!(
             "/reckon/v1/backup/base?format=2&continue={}",
             encoded(&from)

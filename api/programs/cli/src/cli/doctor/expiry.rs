@@ -31,9 +31,10 @@ pub fn authorities(owner: &str, bundle: &[CertificateStatus], now_s: i64) -> Vec
         }
         let message = format!("{owner} CA {name} expires at {expires}");
         let remedy = "replace the CA as security/certificates.md in the manual describes";
-        match has_successor {
-            true => Check::Certificates.note(message, remedy),
-            false => Check::Certificates.finding(message, remedy),
+        if has_successor {
+            Check::Certificates.note(message, remedy)
+        } else {
+            Check::Certificates.finding(message, remedy)
         }
     };
     bundle.iter().map(row).collect()

@@ -179,9 +179,12 @@ async fn restore_and_discard(archive: &Archive, options: &RestoreOptions) -> Res
 
 async fn restore(archive: &Archive, data_dir: &Path, options: &RestoreOptions) -> Result<Restored> {
     let progress = Progress::start("Scanning the backup");
-    let on_progress = |done, total| match done < total {
-        true => progress.advance("Loading the backup", done, total),
-        false => progress.doing("Writing the new cluster's state"),
+    let on_progress = |done, total| {
+        if done < total {
+            progress.advance("Loading the backup", done, total)
+        } else {
+            progress.doing("Writing the new cluster's state")
+        }
     };
     Ok(new_cluster::restore(archive, data_dir, options, on_progress).await?)
 }

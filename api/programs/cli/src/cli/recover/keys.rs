@@ -77,9 +77,10 @@ impl Ca {
             Self::Absent
         };
         let Some(passphrase) = passphrase::read(request.passphrase_file.as_deref())? else {
-            return Ok(match authority::is_saved(archive, cluster).await? {
-                true => Self::NeedsPassphrase,
-                false => without_copy,
+            return Ok(if authority::is_saved(archive, cluster).await? {
+                Self::NeedsPassphrase
+            } else {
+                without_copy
             });
         };
         let Some(authority) = authority::load(archive, cluster, &passphrase).await? else {

@@ -202,11 +202,10 @@ pub fn instructions(
     has_ca: bool,
     is_drill: bool,
 ) -> Option<String> {
-    let advice = match is_drill {
-        true => "This is a drill: stop it and delete its directory when you are done.",
-        false => {
-            "Give the servers their old environment, such as the archive's credentials. Once they serve, the old servers no longer start; for a rehearsal, use --drill."
-        }
+    let advice = if is_drill {
+        "This is a drill: stop it and delete its directory when you are done."
+    } else {
+        "Give the servers their old environment, such as the archive's credentials. Once they serve, the old servers no longer start; for a rehearsal, use --drill."
     };
     Some(format!(
         "{} {advice}\n",
@@ -220,9 +219,10 @@ pub fn start_steps(servers: &[Server], data_dir: &Path, has_ca: bool) -> Option<
     let (address, shown) = (escape(&first.address), data_dir.display());
     let mut text = format!("Start the first server, at {address}:\n{}", line(first));
     if !others.is_empty() {
-        let step = match has_ca {
-            true => format!("copy {shown}/server-token"),
-            false => format!("add the others with 'reckon member add', copy {shown}/pki"),
+        let step = if has_ca {
+            format!("copy {shown}/server-token")
+        } else {
+            format!("add the others with 'reckon member add', copy {shown}/pki")
         };
         text += &format!(
             "Once it serves, {step} and {shown}/{DIRECTORY} to the same paths on the other machines, and start their servers, without \

@@ -26,16 +26,12 @@ pub(super) fn summary(restored: &Restored) -> String {
 }
 
 fn workloads(options: &RestoreOptions) -> &'static str {
-    match options.keep_workloads {
-        _ if options.is_drill => {
-            "Nodes and pods are kept, but the old cluster's agents cannot join a drill."
-        }
-        true => {
-            "Nodes and pods are kept: agents that rejoin adopt these pods' containers, and stop all others."
-        }
-        false => {
-            "Nodes and running pods are not kept: agents that rejoin replace all their containers. A plain 'reckon recover' keeps them."
-        }
+    if options.is_drill {
+        "Nodes and pods are kept, but the old cluster's agents cannot join a drill."
+    } else if options.keep_workloads {
+        "Nodes and pods are kept: agents that rejoin adopt these pods' containers, and stop all others."
+    } else {
+        "Nodes and running pods are not kept: agents that rejoin replace all their containers. A plain 'reckon recover' keeps them."
     }
 }
 

@@ -81,18 +81,15 @@ fn section(command: &Command, depth: usize, connection: &Command) -> String {
     }
     let notes = command.get_after_long_help().or(command.get_after_help());
     for paragraph in notes
-        .map(ToString::to_string)
-        .unwrap_or_default()
+        .map_or_default(ToString::to_string)
         .split_terminator("\n\n")
     {
-        text += &match paragraph.lines().any(|line| line.starts_with(' ')) {
-            true => {
-                let lines = paragraph.trim_start_matches("Examples:\n").lines();
-                let lines =
-                    Vec::from_iter(lines.map(|line| line.strip_prefix("  ").unwrap_or(line)));
-                format!("\n```text\n{}\n```\n", lines.join("\n"))
-            }
-            false => format!("\n{}\n", escape(paragraph)),
+        text += &if paragraph.lines().any(|line| line.starts_with(' ')) {
+            let lines = paragraph.trim_start_matches("Examples:\n").lines();
+            let lines = Vec::from_iter(lines.map(|line| line.trim_prefix("  ")));
+            format!("\n```text\n{}\n```\n", lines.join("\n"))
+        } else {
+            format!("\n{}\n", escape(paragraph))
         };
     }
     for inner in command.get_subcommands().filter(|it| !it.is_hide_set()) {
@@ -105,7 +102,7 @@ fn row(argument: &Arg) -> Vec<String> {
     let short = argument
         .get_short()
         .filter(|_| argument.get_long().is_some());
-    let short = short.map(|short| format!("-{short}, ")).unwrap_or_default();
+    let short = short.map_or_default(|short| format!("-{short}, "));
     let help = argument.get_long_help().or(argument.get_help());
     let mut meaning = help.unwrap().to_string();
     let mut note = |label: &str, values: Vec<String>| {

@@ -26,9 +26,10 @@ fn escape(text: &str) -> String {
     let (mut escaped, mut is_code) = (String::new(), false);
     for word in text.split_inclusive(char::is_whitespace) {
         let url = word.trim_matches(|it: char| it.is_whitespace() || "()[].,;:'".contains(it));
-        let word = match url.contains("://") && !is_code && !word.contains('`') {
-            true => word.replace(url, &format!("`{url}`")),
-            false => word.to_owned(),
+        let word = if url.contains("://") && !is_code && !word.contains('`') {
+            word.replace(url, &format!("`{url}`"))
+        } else {
+            word.to_owned()
         };
         for character in word.chars() {
             is_code ^= character == '`';

@@ -93,7 +93,7 @@ impl Renewal {
             key: config.key.clone(),
         };
         let asked = join::node::ask_servers(&own, &format!("https://{}", config.advertise)).await;
-        let voters = asked.map(|answer| answer.voters).unwrap_or_default();
+        let voters = asked.map_or_default(|answer| answer.voters);
         [self.join.clone(), voters].concat()
     }
 }

@@ -116,9 +116,10 @@ pub async fn run(client: &Client, args: &super::Args) -> Result<ExitCode> {
     let holders: Received<Holders> = client.read(&path).await?;
 
     let rows = holders.items.iter().map(row);
-    match args.csv {
-        true => output::write(&output::csv(HEADER, rows)?)?,
-        false => output::print(args.connection.output, &holders, || table(rows))?,
+    if args.csv {
+        output::write(&output::csv(HEADER, rows)?)?
+    } else {
+        output::print(args.connection.output, &holders, || table(rows))?
     }
     for warning in &holders.warnings {
         output::eprint_line(&format!("warning: {}", output::escape(warning)));
@@ -150,18 +151,14 @@ fn row(holding: &Holding) -> [String; 9] {
     [
         holding.subject_kind.clone(),
         holding.subject_name.clone(),
-        binding.map(|it| it.namespace.clone()).unwrap_or_default(),
-        holding
-            .role
-            .as_ref()
-            .map(|it| it.name.clone())
-            .unwrap_or_default(),
+        binding.map_or_default(|it| it.namespace.clone()),
+        holding.role.as_ref().map_or_default(|it| it.name.clone()),
         binding
             .map(key)
             .or(holding.certificate.clone())
             .unwrap_or_default(),
         granted.map_or("before the retained history".to_owned(), LogEvent::when),
-        granted.map(|it| it.actor.name.clone()).unwrap_or_default(),
+        granted.map_or_default(|it| it.actor.name.clone()),
         holding.ended.clone().unwrap_or_default(),
         holding.ended_by.clone().unwrap_or_default(),
     ]

@@ -20,9 +20,10 @@ pub async fn run(
     moments: &Moments,
 ) -> Result<()> {
     let namespace = args.namespace.as_deref().or(client.namespace.as_deref());
-    let namespace = match args.all_namespaces {
-        true => "",
-        false => namespace.unwrap_or("default"),
+    let namespace = if args.all_namespaces {
+        ""
+    } else {
+        namespace.unwrap_or("default")
     };
     let path = format!(
         "/reckon/v1/diff?from={}&to={}&namespace={}&resource={}&name={}&observed={}&managedFields={}&showSecrets={}",

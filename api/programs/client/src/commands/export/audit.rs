@@ -33,7 +33,7 @@ fn event(change: &Change) -> Value {
     let (verb, subresource) = request(change);
     let (user, impersonated) = users(actor);
     let period = change.event.source_time.as_ref();
-    let micro = |text: &str| Time::parse(text).map(Time::micro).unwrap_or_default();
+    let micro = |text: &str| Time::parse(text).map_or_default(Time::micro);
     let first = micro(period.map_or(&change.event.time, |it| &it.earliest));
     let last = micro(period.map_or(&change.event.time, |it| &it.latest));
     let address = text(&actor.address)
@@ -45,9 +45,10 @@ fn event(change: &Change) -> Value {
     let is_created = verb == "create" || change.change == Some(ChangeType::Created);
     let success = if is_created { 201 } else { 200 };
     let event = AuditEvent {
-        level: match change.object.is_some() {
-            true => AuditLevel::RequestResponse,
-            false => AuditLevel::Metadata,
+        level: if change.object.is_some() {
+            AuditLevel::RequestResponse
+        } else {
+            AuditLevel::Metadata
         },
         audit_id: change.event.id.clone(),
         request_uri: uri(change, verb, subresource),

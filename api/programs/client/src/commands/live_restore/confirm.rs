@@ -148,9 +148,12 @@ fn deleted(plan: &RestoreResult) -> Vec<String> {
             .map(|item| key(&item.key))
     };
     let created: BTreeSet<String> = keys(ChangeType::Created).collect();
-    let line = |key: String| match created.contains(&key) {
-        true => format!("{key} (replaced by its past version)"),
-        false => key,
+    let line = |key: String| {
+        if created.contains(&key) {
+            format!("{key} (replaced by its past version)")
+        } else {
+            key
+        }
     };
     keys(ChangeType::Deleted).map(line).collect()
 }

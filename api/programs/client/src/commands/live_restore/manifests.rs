@@ -20,10 +20,10 @@ pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) 
     );
     let mut steps =
         vec!["Nothing was changed, because a mirror never writes to its source. To make the changes there, add --apply-to KUBECONFIG.".to_owned()];
-    steps.push(match manifests.apply.is_empty() {
-        true => "There are no manifests to apply.".to_owned(),
-        false => "Or apply the manifests there with 'kubectl apply -f', without --server-side."
-            .to_owned(),
+    steps.push(if manifests.apply.is_empty() {
+        "There are no manifests to apply.".to_owned()
+    } else {
+        "Or apply the manifests there with 'kubectl apply -f', without --server-side.".to_owned()
     });
     steps.extend(
         (!manifests.delete.is_empty()).then(|| "Then delete these objects there:".to_owned()),

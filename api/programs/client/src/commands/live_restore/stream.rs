@@ -101,9 +101,10 @@ impl Restore {
         };
         let RestoreProgress { id, done, of, .. } = progress;
         let revisions = Vec::from_iter(progress.revisions.iter().map(u64::to_string)).join(", ");
-        let done = match revisions.is_empty() {
-            true => "nothing has been restored yet".to_owned(),
-            false => format!("{done} of {of} objects were restored, in revision {revisions}"),
+        let done = if revisions.is_empty() {
+            "nothing has been restored yet".to_owned()
+        } else {
+            format!("{done} of {of} objects were restored, in revision {revisions}")
         };
         format!(
             "{done}; the step in progress may still complete (check with 'reckon history --id {id}'). Run the same command to resume"
@@ -149,9 +150,10 @@ impl Restore {
             self.asked.id = Some(progress.id);
             (self.asked.at, self.asked.before) = (progress.at.to_string(), None);
         }
-        let path = match self.asked.objects.is_some() {
-            true => "/reckon/v1/restore/upload?lines=true",
-            false => "/reckon/v1/restore?lines=true",
+        let path = if self.asked.objects.is_some() {
+            "/reckon/v1/restore/upload?lines=true"
+        } else {
+            "/reckon/v1/restore?lines=true"
         };
         // The server authorizes the request by its query, before it reads the body.
         let namespace = escape(self.asked.namespace.as_deref().unwrap_or_default());

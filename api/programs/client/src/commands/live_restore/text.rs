@@ -19,9 +19,10 @@ const MAX_NAMED: usize = 3;
 
 /// `source` is the URL of a mirror's source, if the command has written there.
 pub fn render(request: &RestoreRequest, answer: &RestoreResult, source: Option<&str>) -> String {
-    let moment = match answer.source.is_some() {
-        true => format!("revision {} of the backup", answer.at),
-        false => format!("revision {}", answer.at),
+    let moment = if answer.source.is_some() {
+        format!("revision {} of the backup", answer.at)
+    } else {
+        format!("revision {}", answer.at)
     };
     let mut lines = Vec::from_iter(verdict(request, answer, &moment, source));
     lines.push(escape(&summary::heading(request, answer, &moment)));

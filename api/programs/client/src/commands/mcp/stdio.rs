@@ -43,7 +43,7 @@ async fn read_requests(
 ) -> io::Result<()> {
     let mut lines = BufReader::new(tokio::io::stdin()).split(b'\n');
     while let Ok(Some(mut line)) = lines.next_segment().await {
-        let content = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
+        let content = line.trim_prefix("\u{feff}".as_bytes());
         match serde_json::from_slice::<IgnoredAny>(content) {
             Err(_) if content.trim_ascii().is_empty() => {}
             Err(why) => {

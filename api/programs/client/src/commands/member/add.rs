@@ -75,9 +75,10 @@ fn text(added: &NewMember) -> String {
         added.token,
         added.expires,
     );
-    text.push_str(match added.promote {
-        true => " The server becomes a voter once it has caught up.\n",
-        false => " Once the server has caught up, run:\n\n  reckon member promote ",
+    text.push_str(if added.promote {
+        " The server becomes a voter once it has caught up.\n"
+    } else {
+        " Once the server has caught up, run:\n\n  reckon member promote "
     });
     if !added.promote {
         text.push_str(&format!("{name}\n"));

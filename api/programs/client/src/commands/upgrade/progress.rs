@@ -155,12 +155,13 @@ impl Progress {
             return step(Action::CheckAgents, Vec::new(), message);
         }
         if self.level < level {
-            let (action, message) = match self.held {
-                true => (
+            let (action, message) = if self.held {
+                (
                     Action::Finish,
                     "check your workloads, then run 'reckon upgrade finish'. After that there is no way back",
-                ),
-                false => (Action::Wait, "wait a few seconds for the level to rise"),
+                )
+            } else {
+                (Action::Wait, "wait a few seconds for the level to rise")
             };
             return step(action, Vec::new(), message);
         }

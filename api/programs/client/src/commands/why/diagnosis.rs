@@ -57,7 +57,7 @@ fn more(diagnosis: &Diagnosis, table: &Table) -> String {
 
 fn more_since(revision: Option<u64>) -> String {
     let command = revision.map(|it| format!("reckon history -A --since {}", it.max(1)));
-    command.map(|it| line("More:", &it)).unwrap_or_default()
+    command.map_or_default(|it| line("More:", &it))
 }
 
 /// How an object that a manager has deleted comes back.
@@ -74,7 +74,7 @@ pub fn of_deleted(state: &ObjectState) -> String {
 
 /// `scope` is None if only the objects that some changes affect were checked.
 pub fn faults(faults: &Faults, scope: Option<&Scope>) -> String {
-    let scope = scope.map(|it| format!(" {it}")).unwrap_or_default();
+    let scope = scope.map_or_default(|it| format!(" {it}"));
     let mut answer = format!(
         "Unhealthy at revision {}: {} of {} objects{scope}.\n",
         faults.revision, faults.unhealthy, faults.checked
@@ -139,12 +139,13 @@ fn roots(faults: &Faults) -> String {
         &["HEALTH", "ROOT", "SYMPTOM"],
         diagnosed.chain(others).collect(),
     );
-    let rest = match faults.more_roots.is_empty() {
-        true => String::new(),
-        false => format!(
+    let rest = if faults.more_roots.is_empty() {
+        String::new()
+    } else {
+        format!(
             "The first {} are explained below. For another, name it.\n",
             faults.groups.len()
-        ),
+        )
     };
     format!("\n{table}{rest}")
 }
@@ -153,8 +154,7 @@ fn symptom(step: &PathStep) -> String {
     let since = since(step.since.as_ref());
     step.symptom
         .as_ref()
-        .map(|it| format!(": {it}{since}"))
-        .unwrap_or_default()
+        .map_or_default(|it| format!(": {it}{since}"))
 }
 
 fn hop(step: &PathStep) -> String {
@@ -192,7 +192,7 @@ impl Lines {
 
     fn report(&mut self, pod: Option<&Key>, reason: Option<&str>, log: &[String]) {
         if let Some(reason) = reason {
-            let pod = pod.map(|pod| key(pod) + ": ").unwrap_or_default();
+            let pod = pod.map_or_default(|pod| key(pod) + ": ");
             self.add("Reason:", &(pod + reason));
         }
 
@@ -319,9 +319,7 @@ impl Lines {
 }
 
 fn since(start: Option<&Point>) -> String {
-    start
-        .map(|it| format!(", since {}", point(it)))
-        .unwrap_or_default()
+    start.map_or_default(|it| format!(", since {}", point(it)))
 }
 
 fn point(point: &Point) -> String {

@@ -44,9 +44,10 @@ kubectl's global flags work before or after a command:
 pub fn arrange(program: Command, arguments: &[OsString]) -> Command {
     let is_short = arguments.iter().any(|word| word == "-h");
     let program = grouped(program, is_short);
-    match is_short {
-        true => short::shorten(program, "", ""),
-        false => headings::add(program),
+    if is_short {
+        short::shorten(program, "", "")
+    } else {
+        headings::add(program)
     }
 }
 
@@ -78,9 +79,10 @@ fn grouped(program: Command, is_short: bool) -> Command {
         }
         commands.push('\n');
     }
-    let list = match is_short {
-        true => commands.trim_end().to_owned(),
-        false => format!("{commands}{header}Options:{header:#}\n{{options}}\n\n{GLOBAL_FLAGS}"),
+    let list = if is_short {
+        commands.trim_end().to_owned()
+    } else {
+        format!("{commands}{header}Options:{header:#}\n{{options}}\n\n{GLOBAL_FLAGS}")
     };
     let template =
         format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{list}{{after-help}}");

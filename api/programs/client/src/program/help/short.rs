@@ -68,9 +68,12 @@ pub(super) fn shorten(command: Command, path: &str, inherited: &str) -> Command 
     }
     footer += &format!("\n'{invocation} --help' has all flags, and says more.");
     command
-        .mut_args(|flag| match is_shown(&flag) {
-            true => with_first_sentence(flag),
-            false => flag.hide(true),
+        .mut_args(|flag| {
+            if is_shown(&flag) {
+                with_first_sentence(flag)
+            } else {
+                flag.hide(true)
+            }
         })
         .mut_subcommands(|inner| {
             let path = format!("{path} {}", inner.get_name());
@@ -80,7 +83,7 @@ pub(super) fn shorten(command: Command, path: &str, inherited: &str) -> Command 
 }
 
 fn with_first_sentence(flag: Arg) -> Arg {
-    let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+    let help = flag.get_help().map_or_default(ToString::to_string);
     let end = [". ", " [default"]
         .iter()
         .filter_map(|it| help.find(it))

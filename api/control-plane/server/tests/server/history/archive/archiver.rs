@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tokio::time::timeout;
 
-const FOR_EVER: Duration = Duration::from_secs(3_600);
+const FOR_EVER: Duration = Duration::from_hours(1);
 const OFTEN: Duration = Duration::from_millis(20);
 
 async fn write(server: &Server, name: &str) {
@@ -31,9 +31,12 @@ async fn write(server: &Server, name: &str) {
 /// As a server with `--archive` does, of which its peers hear.
 fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinHandle<()> {
     let (archive, fails) = (archive.clone(), fails.clone());
-    let opener = Opener::of(move || match fails.load(Ordering::Relaxed) {
-        true => Err(ArchiveError::Refused("refused".to_owned())),
-        false => Ok(archive.clone()),
+    let opener = Opener::of(move || {
+        if fails.load(Ordering::Relaxed) {
+            Err(ArchiveError::Refused("refused".to_owned()))
+        } else {
+            Ok(archive.clone())
+        }
     });
     tokio::spawn(archiver(server, opener, Policy::default(), OFTEN / 5))
 }

@@ -47,12 +47,13 @@ fn take(left: &AtomicUsize) -> bool {
 
 impl Stopping {
     fn change(changes: &AtomicUsize) -> StoredFile<()> {
-        match take(changes) {
-            true => Ok(()),
-            false => Err(object_store::Error::NotImplemented {
+        if take(changes) {
+            Ok(())
+        } else {
+            Err(object_store::Error::NotImplemented {
                 operation: "anything more".to_owned(),
                 implementer: "a store whose caller was stopped".to_owned(),
-            }),
+            })
         }
     }
 

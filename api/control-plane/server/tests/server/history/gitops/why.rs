@@ -115,7 +115,7 @@ async fn ask(server: &Server, user: (&str, &str), route: &str, body: Option<Valu
         .method(if body.is_some() { "POST" } else { "GET" })
         .uri(format!("/reckon/v1/{route}"))
         .header("content-type", "application/json");
-    let body = body.map(|it| it.to_string()).unwrap_or_default();
+    let body = body.map_or_default(|it| it.to_string());
     let request = request.body(Full::new(Bytes::from(body))).unwrap();
 
     let (code, _, answer) = server.ask(request, caller_as(Some(user))).await;

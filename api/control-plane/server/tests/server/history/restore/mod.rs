@@ -55,9 +55,10 @@ async fn try_as(server: &Server, who: &str, request: &str, body: Value) -> (u16,
         .uri(path)
         .header("content-type", content_type)
         .header("user-agent", client);
-    let request = match client.starts_with("kubectl") {
-        true => request.header("kubectl-session", server.replica().ids().uuid().to_string()),
-        false => request,
+    let request = if client.starts_with("kubectl") {
+        request.header("kubectl-session", server.replica().ids().uuid().to_string())
+    } else {
+        request
     };
     let request = request
         .body(http_body_util::Full::new(body.to_string().into()))

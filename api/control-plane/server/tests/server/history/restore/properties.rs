@@ -90,9 +90,12 @@ impl<'a> History<'a> {
                     .values()
                     .any(|it| it["metadata"]["uid"] == owner["uid"])
             };
-            let is_settled = |object: &Value| match is_alive(object) {
-                true => owners(object).iter().all(exists),
-                false => object["metadata"]["finalizers"] == json!([HOLD]),
+            let is_settled = |object: &Value| {
+                if is_alive(object) {
+                    owners(object).iter().all(exists)
+                } else {
+                    object["metadata"]["finalizers"] == json!([HOLD])
+                }
             };
             if objects.values().all(is_settled) {
                 return objects;

@@ -234,13 +234,14 @@ async fn a_stateful_set_grows_back_with_the_claims_that_it_deleted() {
     put(&server, sets, set).await;
     there(&server, &format!("{PODS}/web-0")).await;
     for is_undo in [true, false] {
-        let request = match is_undo {
-            true => json!({"undo": by_ann(&server).await}),
-            false => with(
+        let request = if is_undo {
+            json!({"undo": by_ann(&server).await})
+        } else {
+            with(
                 &moment(&server).await,
                 "include",
                 json!([{"resource": "apps/statefulsets", "name": "web"}]),
-            ),
+            )
         };
         write_as(
             &server,

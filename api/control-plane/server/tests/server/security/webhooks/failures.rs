@@ -72,12 +72,13 @@ async fn the_failure_policy_covers_failed_calls_and_not_bad_patches() {
             let (found, status) = server
                 .json("POST", &format!("{MAPS}?dryRun=All"), map("a", "1"))
                 .await;
-            match policy == "Ignore" && is_ignorable {
-                true => assert_eq!(found, 201, "{status}"),
-                false => assert!(
+            if policy == "Ignore" && is_ignorable {
+                assert_eq!(found, 201, "{status}")
+            } else {
+                assert!(
                     found == code && text(&status["message"]).contains(part),
                     "{part}: {status}"
-                ),
+                )
             }
             ok(&server, "DELETE", &format!("{collection}/w"), json!({})).await;
         }

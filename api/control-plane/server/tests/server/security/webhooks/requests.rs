@@ -222,9 +222,12 @@ async fn each_object_of_an_atomic_apply_or_a_collection_is_reviewed() {
         add("/metadata/labels", json!({"seen": "yes"}))
     })
     .await;
-    let judge = |request: &Value| match request["name"] == "bad" {
-        true => deny(request),
-        false => json!({"allowed": true, "warnings": [format!("saw {}", text(&request["name"]))]}),
+    let judge = |request: &Value| {
+        if request["name"] == "bad" {
+            deny(request)
+        } else {
+            json!({"allowed": true, "warnings": [format!("saw {}", text(&request["name"]))]})
+        }
     };
     let validating = Mock::install(
         &server,

@@ -84,9 +84,10 @@ impl Inverter<'_> {
         let mut writers = vec![Vec::new(); conflicts.len()];
         let edits = later.versions.iter().filter(|it| !is_by_controller(it));
         for (count, edit) in edits.enumerate() {
-            let sides = match count < MAX_EDITS {
-                true => self.desired_sides(edit)?,
-                false => None,
+            let sides = if count < MAX_EDITS {
+                self.desired_sides(edit)?
+            } else {
+                None
             };
             for (conflict, writers) in conflicts.iter().zip(&mut writers) {
                 let differs = |[before, after]: &[Value; 2]| {

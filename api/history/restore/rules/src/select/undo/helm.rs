@@ -142,7 +142,7 @@ pub(super) fn last_operation(
 }
 
 fn status(record: Option<&Object>) -> String {
-    record.map_or_else(String::new, |record| {
+    record.map_or_default(|record| {
         text(&record.to_value()["metadata"]["labels"]["status"]).to_owned()
     })
 }

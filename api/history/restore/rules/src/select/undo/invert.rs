@@ -100,14 +100,14 @@ impl Undo {
         let mut targets = BTreeMap::new();
         let mut without_effect = BTreeSet::new();
         for (key, mut changes) in changes.into_iter().filter(|(key, _)| !scope.excludes(key)) {
-            let live = match restored.contains_key(&key) {
-                true if is_done(&key) => {
-                    targets.insert(key.clone(), self.targets[&key].clone());
-                    continue;
-                }
+            let live = if !restored.contains_key(&key) {
+                view.get(&key).cloned()
+            } else if is_done(&key) {
+                targets.insert(key.clone(), self.targets[&key].clone());
+                continue;
+            } else {
                 // It was written before the undo was resumed.
-                true => reader.object(&key, self.at)?,
-                false => view.get(&key).cloned(),
+                reader.object(&key, self.at)?
             };
             changes.sort_by_key(|change| change.revision);
             let live = live.filter(|live| !live.is_terminating());
@@ -131,9 +131,10 @@ impl Undo {
             }
         }
         for key in unselected {
-            let target = match is_done(key) {
-                true => self.targets[key].clone(),
-                false => self.lost_version(reader, view, key)?,
+            let target = if is_done(key) {
+                self.targets[key].clone()
+            } else {
+                self.lost_version(reader, view, key)?
             };
             targets.extend(target.map(|it| (key.clone(), Some(it))));
         }
@@ -343,12 +344,11 @@ impl Inverter<'_> {
         } else {
             Earlier::Absent
         };
-        Ok(
-            match self.decide(&change.key, why, &later.versions, earlier) {
-                true => before.cloned(),
-                false => Some(current),
-            },
-        )
+        Ok(if self.decide(&change.key, why, &later.versions, earlier) {
+            before.cloned()
+        } else {
+            Some(current)
+        })
     }
 
     /// Whether Argo CD or Flux alone has made the present object, and git has all that the deleted one had.
@@ -375,9 +375,10 @@ impl Inverter<'_> {
             return Ok(None);
         }
         let later = self.reader.later(after).collect::<Read<Vec<_>>>()?;
-        match self.decide(&change.key, Conflict::Deleted, &later, Earlier::Present) {
-            true => self.invert(change, Some(self.reader.last(after, Version::is_alive)?)),
-            false => Ok(None),
+        if self.decide(&change.key, Conflict::Deleted, &later, Earlier::Present) {
+            self.invert(change, Some(self.reader.last(after, Version::is_alive)?))
+        } else {
+            Ok(None)
         }
     }
 
@@ -393,9 +394,10 @@ impl Inverter<'_> {
         } else {
             Earlier::Absent
         };
-        match self.decide(&change.key, why, &[], earlier) {
-            true => change.before.clone(),
-            false => current,
+        if self.decide(&change.key, why, &[], earlier) {
+            change.before.clone()
+        } else {
+            current
         }
     }
 
@@ -484,9 +486,10 @@ impl Inverter<'_> {
                     why = Conflict::HasDependent(None);
                     edits.clear();
                 }
-                let earlier = match crate::finalizers::foreign(&dependent.object).is_empty() {
-                    true => Earlier::Absent,
-                    false => Earlier::AbsentForGood,
+                let earlier = if crate::finalizers::foreign(&dependent.object).is_empty() {
+                    Earlier::Absent
+                } else {
+                    Earlier::AbsentForGood
                 };
                 if !self.decide(&parent.key, why, &edits, earlier) {
                     targets.remove(&parent.key);

@@ -165,7 +165,7 @@ impl<'a> Finder<'a> {
             return Ok(None);
         }
 
-        let storage = Pod::parse(&value).map(lasting_storage).unwrap_or_default();
+        let storage = Pod::parse(&value).map_or_default(lasting_storage);
         if storage.is_empty() {
             return Ok(None);
         }
@@ -250,7 +250,7 @@ impl<'a> Finder<'a> {
         };
         let ancestor = Rc::new(Ancestor {
             key: key.clone(),
-            object: last.map(|it| it.to_value()).unwrap_or_default(),
+            object: last.map_or_default(|it| it.to_value()),
             live,
             deletes_pods: is_collected || is_stopped,
         });

@@ -60,9 +60,10 @@ fn validate_review_versions(versions: &Value, found: &mut Findings) {
     let mut seen = BTreeSet::new();
     for (index, version) in items(versions).iter().map(text).enumerate() {
         let path = format!("{REVIEW_VERSIONS}[{index}]");
-        match seen.insert(version) {
-            true => names::check_label(version, path, found),
-            false => found.invalid(path, version, "duplicate version"),
+        if seen.insert(version) {
+            names::check_label(version, path, found)
+        } else {
+            found.invalid(path, version, "duplicate version")
         }
     }
     if seen.is_empty() {

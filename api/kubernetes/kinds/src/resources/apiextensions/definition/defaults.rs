@@ -45,9 +45,10 @@ fn visit<'a>(node: &'a Node, trail: &Trail<'a>, path: &str, found: &mut Findings
     }
     if let Some(default) = node.default_value() {
         let at = format!("{path}.default");
-        let errors = match trail.is_empty() {
-            true => check_outside_metadata(node, default, &at),
-            false => check_in_metadata(trail, default, &at),
+        let errors = if trail.is_empty() {
+            check_outside_metadata(node, default, &at)
+        } else {
+            check_in_metadata(trail, default, &at)
         };
         found.extend(if errors.is_empty() {
             node.validate(&at, None, default)

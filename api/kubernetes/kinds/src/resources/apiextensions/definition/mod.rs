@@ -69,7 +69,7 @@ fn default(crd: &mut Value) {
         set_default(spec, "conversion", json!({"strategy": "None"}));
     }
     if let Some(Value::Object(names)) = crd.pointer_mut("/spec/names") {
-        let kind = names.get("kind").map(text).unwrap_or_default().to_owned();
+        let kind = names.get("kind").map_or_default(text).to_owned();
         if !kind.is_empty() {
             set_default_zero(names, "singular", kind.to_lowercase());
             set_default_zero(names, "listKind", format!("{kind}List"));

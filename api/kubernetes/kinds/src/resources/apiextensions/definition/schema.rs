@@ -102,7 +102,7 @@ fn validate_root_with_status(openapi: &Value, path: &str, found: &mut Findings) 
 
 /// Warns about each format that validation ignores and that the old definition did not have.
 pub(super) fn format_warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
-    let known = old.map(unrecognized_formats).unwrap_or_default();
+    let known = old.map_or_default(unrecognized_formats);
     let warning = |format: &&str| format!("unrecognized format {}", go_quote(format));
     unrecognized_formats(new)
         .difference(&known)

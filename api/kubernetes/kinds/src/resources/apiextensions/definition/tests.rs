@@ -27,7 +27,7 @@ fn created() -> Value {
 
 #[track_caller]
 fn assert_causes(result: Result<Vec<String>, StatusError>, expected: &[String]) {
-    let details = result.err().map(|error| error.details).unwrap_or_default();
+    let details = result.err().map_or_default(|error| error.details);
     let line = |cause: &Value| {
         format!("{}: {}", text(&cause["field"]), text(&cause["message"])).replace(SCHEMA, "")
     };

@@ -38,7 +38,10 @@ pub(super) struct Versions<'a> {
 
 impl<'a> Versions<'a> {
     pub(super) fn new(new: &'a [Value], old: &'a [Value]) -> Self {
-        let is_shared = |part: &&str| new.windows(2).all(|pair| pair[0][*part] == pair[1][*part]);
+        let is_shared = |part: &&str| {
+            new.array_windows()
+                .all(|[one, next]| one[*part] == next[*part])
+        };
         Self {
             new,
             old: old

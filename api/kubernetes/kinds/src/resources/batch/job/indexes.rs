@@ -40,11 +40,12 @@ pub(super) fn parse(list: &str, completions: i64) -> Result<Intervals, String> {
 }
 
 fn increasing(previous: i64, current: i64) -> Result<(), String> {
-    match previous < current {
-        true => Ok(()),
-        false => Err(format!(
+    if previous < current {
+        Ok(())
+    } else {
+        Err(format!(
             "non-increasing order, previous: {previous}, current: {current}"
-        )),
+        ))
     }
 }
 

@@ -31,14 +31,15 @@ pub fn update_approval(
     let mut found = Findings(metadata::validate_update(old, new));
     found.extend(metadata::validate(kind, new));
     validate_conditions(old, new, &mut found);
-    match found.0.is_empty() {
-        true => Ok(Vec::new()),
-        false => Err(StatusError::invalid(
+    if found.0.is_empty() {
+        Ok(Vec::new())
+    } else {
+        Err(StatusError::invalid(
             &kind.group,
             &kind.kind,
             text(&new["metadata"]["name"]),
             &found.0,
-        )),
+        ))
     }
 }
 

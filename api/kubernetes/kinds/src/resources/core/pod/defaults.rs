@@ -79,7 +79,7 @@ fn round_resources(owner: &mut Map<String, Value>) {
 }
 
 fn container(container: &mut Map<String, Value>) {
-    let policy = pull_policy(container.get("image").map(text).unwrap_or_default());
+    let policy = pull_policy(container.get("image").map_or_default(text));
     set_default_zero(container, "imagePullPolicy", policy);
     set_default_zero(container, "terminationMessagePath", "/dev/termination-log");
     set_default_zero(container, "terminationMessagePolicy", "File");
@@ -144,14 +144,15 @@ fn http_get(handler: &mut Map<String, Value>) {
 /// `Always` for a valid name with the tag `latest` or none. A placeholder such as `IMAGE` must not get it, because the policy stays when
 /// the image is set.
 fn pull_policy(image: &str) -> &'static str {
-    let name = image.strip_suffix(":latest").unwrap_or(image);
+    let name = image.trim_suffix(":latest");
     let path = match name.split_once('/') {
         Some((host, path)) if is_registry(host) => path,
         _ => name,
     };
-    match path.split('/').all(is_path_component) {
-        true => "Always",
-        false => "IfNotPresent",
+    if path.split('/').all(is_path_component) {
+        "Always"
+    } else {
+        "IfNotPresent"
     }
 }
 
@@ -221,7 +222,7 @@ fn volume(volume: &mut Map<String, Value>) {
         }
     }
     if let Some(image) = volume.get_mut("image").and_then(Value::as_object_mut) {
-        let policy = pull_policy(image.get("reference").map(text).unwrap_or_default());
+        let policy = pull_policy(image.get("reference").map_or_default(text));
         set_default_zero(image, "pullPolicy", policy);
     }
     if let Some(iscsi) = volume.get_mut("iscsi").and_then(Value::as_object_mut) {

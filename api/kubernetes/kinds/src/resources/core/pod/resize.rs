@@ -140,12 +140,13 @@ fn validate_container(old: &Value, new: &Value, is_init: bool, path: &str, found
     if changes_others(&old["resources"], &new["resources"])
         || old["resizePolicy"] != new["resizePolicy"]
     {
-        match is_init {
-            true => found.forbidden(
+        if is_init {
+            found.forbidden(
                 path,
                 "only cpu and memory resources for init or sidecar containers are mutable",
-            ),
-            false => found.forbidden("spec", "only cpu and memory resources are mutable"),
+            )
+        } else {
+            found.forbidden("spec", "only cpu and memory resources are mutable")
         }
     }
     let restarts = items(&new["resizePolicy"])

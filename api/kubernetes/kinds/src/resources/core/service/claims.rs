@@ -137,16 +137,14 @@ fn settle_families(object: &mut Value, cluster: &[bool]) {
         .is_none_or(|selector| selector.as_object().is_none_or(|map| map.is_empty()));
     let named: Vec<bool> = spec
         .get("clusterIPs")
-        .map(items)
-        .unwrap_or_default()
+        .map_or_default(items)
         .iter()
         .filter_map(|ip| text(ip).parse::<IpAddr>().ok())
         .map(|ip| ip.is_ipv6())
         .collect();
     let asked: Vec<bool> = spec
         .get("ipFamilies")
-        .map(items)
-        .unwrap_or_default()
+        .map_or_default(items)
         .iter()
         .map(|family| family == "IPv6")
         .collect();

@@ -32,9 +32,10 @@ pub fn admit_families(
     if errors.is_empty() {
         errors = unconfigured(spec, cluster, restored);
     }
-    match errors.is_empty() {
-        true => Ok(cluster.to_vec()),
-        false => Err(errors),
+    if errors.is_empty() {
+        Ok(cluster.to_vec())
+    } else {
+        Err(errors)
     }
 }
 

@@ -266,11 +266,7 @@ fn pair_addresses(old: Option<&Value>, object: &mut Value) {
     let Some(spec) = object_at(object, "spec") else {
         return;
     };
-    let one = spec
-        .get("clusterIP")
-        .map(text)
-        .unwrap_or_default()
-        .to_owned();
+    let one = spec.get("clusterIP").map_or_default(text).to_owned();
     let many = spec.get("clusterIPs").cloned().unwrap_or_default();
     let many_same = old.is_some() && many == before["clusterIPs"];
     if one.is_empty() {
@@ -309,8 +305,7 @@ fn keep_allotted(old: &Value, new: &mut Value) {
     if keep_ports {
         let mut taken: BTreeSet<i64> = spec
             .get("ports")
-            .map(items)
-            .unwrap_or_default()
+            .map_or_default(items)
             .iter()
             .filter_map(|port| port["nodePort"].as_i64())
             .collect();
@@ -394,8 +389,8 @@ fn drop_what_the_type_has_not(old: &Value, new: &mut Value) {
                 .map(|port| port["nodePort"].as_i64())
                 .collect::<Vec<_>>()
         };
-        let same = node_ports(items(&old["ports"]))
-            == node_ports(spec.get("ports").map(items).unwrap_or_default());
+        let same =
+            node_ports(items(&old["ports"])) == node_ports(spec.get("ports").map_or_default(items));
         for port in spec
             .get_mut("ports")
             .and_then(Value::as_array_mut)

@@ -29,12 +29,13 @@ pub fn of_kubeconfig(connection: &Connection, now_s: i64) -> Vec<Row> {
     if let Some(certificate) = chain.first() {
         let subject = format!("the kubeconfig's certificate for {}", certificate.name);
         let expires = &certificate.expires;
-        rows.push(match expiry::is_overdue(certificate, now_s) {
-            true => Check::Certificates.note(
+        rows.push(if expiry::is_overdue(certificate, now_s) {
+            Check::Certificates.note(
                 format!("{subject} expires at {expires}"),
                 "get a new one from 'reckon kubeconfig'",
-            ),
-            false => Check::Certificates.ok(format!("{subject} is valid until {expires}")),
+            )
+        } else {
+            Check::Certificates.ok(format!("{subject} is valid until {expires}"))
         });
     }
     rows

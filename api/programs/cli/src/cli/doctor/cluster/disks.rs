@@ -44,12 +44,13 @@ fn space(server: &Server) -> Result<Option<Row>, String> {
         ByteSize(reserve)
     );
     let remedy = "enlarge the disk, or keep less history with 'reckon retention set'";
-    Ok(
-        (free >= reserve).then(|| match free < reserve.saturating_mul(2) {
-            true => Check::DiskSpace.note(message, remedy),
-            false => Check::DiskSpace.ok(message),
-        }),
-    )
+    Ok((free >= reserve).then(|| {
+        if free < reserve.saturating_mul(2) {
+            Check::DiskSpace.note(message, remedy)
+        } else {
+            Check::DiskSpace.ok(message)
+        }
+    }))
 }
 
 fn latency(server: &Server, limits: &Limits) -> Result<Row, String> {
@@ -61,9 +62,12 @@ fn latency(server: &Server, limits: &Limits) -> Result<Row, String> {
     let (median, tail) = median
         .zip(tail)
         .ok_or(format!("{name} has measured no sync yet"))?;
-    let text = |(lower, upper): (f64, f64)| match upper.is_finite() {
-        true => format!("{lower} to {upper} ms"),
-        false => format!("over {lower} ms"),
+    let text = |(lower, upper): (f64, f64)| {
+        if upper.is_finite() {
+            format!("{lower} to {upper} ms")
+        } else {
+            format!("over {lower} ms")
+        }
     };
     let message = format!(
         "{name}'s syncs since its start take {} (median), {} (99th percentile)",
@@ -112,9 +116,10 @@ fn growth(size: &HistorySize, headroom: Option<u64>) -> Row {
     };
     let message = format!("{problem}: {summary}");
     let remedy = "'reckon usage' shows what grows; change the retention or the bound with 'reckon retention set', or enlarge the disks";
-    match size.age_s < MIN_AGE_S {
-        true => Check::History.note(message, remedy),
-        false => Check::History.finding(message, remedy),
+    if size.age_s < MIN_AGE_S {
+        Check::History.note(message, remedy)
+    } else {
+        Check::History.finding(message, remedy)
     }
 }
 

@@ -77,8 +77,9 @@ fn expiry_row(file: &Path, pem: &[u8], now_s: i64) -> Option<Row> {
     let chain = of_pem(&CertificateRole::default(), pem);
     let certificate = chain.first()?;
     let expires = &certificate.expires;
-    Some(match expiry::is_overdue(certificate, now_s) {
-        true => finding(file, &format!("it expires at {expires}")),
-        false => Check::Certificates.ok(format!("{} is valid until {expires}", file.display())),
+    Some(if expiry::is_overdue(certificate, now_s) {
+        finding(file, &format!("it expires at {expires}"))
+    } else {
+        Check::Certificates.ok(format!("{} is valid until {expires}", file.display()))
     })
 }

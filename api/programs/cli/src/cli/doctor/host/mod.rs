@@ -91,7 +91,7 @@ impl Host<'_> {
         let configured = part.setting("listen").and_then(|text| text.parse().ok());
         self.listen.or(configured).unwrap_or_else(|| {
             let member = join::known(&part.data_dir).ok().flatten();
-            let member = member.map(|member| member.address).unwrap_or_default();
+            let member = member.map_or_default(|member| member.address);
             let port = member.rsplit(':').next().and_then(|port| port.parse().ok());
             SocketAddr::new(
                 client::address::wildcard_for(&member),

@@ -99,17 +99,16 @@ pub fn check(part: &Part, ports: &[Port]) -> Vec<Row> {
         if let Some(process) = part.process() {
             return vec![Check::Health.ok(format!("the {role} is running: {process}"))];
         }
-        rows.push(match nix::unistd::geteuid().is_root() {
-            true => Check::Health.finding(
+        rows.push(if nix::unistd::geteuid().is_root() {
+            Check::Health.finding(
                 format!("the {role} with the data directory {directory} is not running"),
                 format!(
                     "read 'journalctl -u reckon-{role}', then run 'systemctl start reckon-{role}'"
                 ),
-            ),
-            false => {
-                let why = format!("only root can see whether the {role} is running");
-                return vec![Check::Health.skipped(&why), Check::Ports.skipped(why)];
-            }
+            )
+        } else {
+            let why = format!("only root can see whether the {role} is running");
+            return vec![Check::Health.skipped(&why), Check::Ports.skipped(why)];
         });
     }
     // The VXLAN device of a stopped agent stays, and has its port.
@@ -138,9 +137,10 @@ fn conflict(port: &Port) -> Option<Row> {
             let by = by.map(|process| format!(" by {process}"));
             let message = format!("{port} is in use{}", by.unwrap_or_default());
             let remedy = format!("stop that program, or {}", port.alternative);
-            match port.is_essential {
-                true => Check::Ports.finding(message, remedy),
-                false => Check::Ports.note(message, remedy),
+            if port.is_essential {
+                Check::Ports.finding(message, remedy)
+            } else {
+                Check::Ports.note(message, remedy)
             }
         }
         ErrorKind::AddrNotAvailable => Check::Ports.finding(

@@ -61,13 +61,14 @@ pub fn kernel(part: &Part) -> Vec<Row> {
     let hierarchy = Hierarchy::detect(Path::new("/sys/fs/cgroup"), Vec::new());
     let mut missing = vec!["cpu", "memory", "pids"];
     missing.retain(|name| !hierarchy.controllers.contains(name));
-    rows.push(match missing.is_empty() {
-        true => Check::Kernel.ok("cgroups have the controllers cpu, memory and pids"),
-        false => Check::Kernel.finding(
+    rows.push(if missing.is_empty() {
+Check::Kernel.ok("cgroups have the controllers cpu, memory and pids")
+} else {
+Check::Kernel.finding(
             format!("cgroups lack these controllers: {}", missing.join(", ")),
             "enable them on the kernel's command line (cgroup_enable=NAME), or delegate them to this container",
-        ),
-    });
+        )
+});
     rows
 }
 

@@ -34,9 +34,10 @@ fn issuer(text: &str) -> Result<Url, String> {
 }
 
 fn scopes(text: &str) -> Result<String, String> {
-    match text.split(' ').any(|scope| scope == "openid") {
-        true => Ok(text.to_owned()),
-        false => Err("expected scopes that are separated by spaces and include openid".to_owned()),
+    if text.split(' ').any(|scope| scope == "openid") {
+        Ok(text.to_owned())
+    } else {
+        Err("expected scopes that are separated by spaces and include openid".to_owned())
     }
 }
 

@@ -30,16 +30,15 @@ pub async fn run(
     transport::apply_proxy_variables(&mut config);
     let source = Client::new(&config, None)?;
     let must_ask = !flags.yes && !request.dry_run && crate::input::consent::is_interactive();
-    let mut answer = match must_ask {
-        true => confirm::answered(mirror, &mut request).await?,
-        false => {
-            stream::Restore::new(RestoreRequest {
-                dry_run: true,
-                ..request.clone()
-            })
-            .run(mirror)
-            .await?
-        }
+    let mut answer = if must_ask {
+        confirm::answered(mirror, &mut request).await?
+    } else {
+        stream::Restore::new(RestoreRequest {
+            dry_run: true,
+            ..request.clone()
+        })
+        .run(mirror)
+        .await?
     };
     let plan = answer
         .manifests

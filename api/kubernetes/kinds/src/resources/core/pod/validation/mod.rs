@@ -208,9 +208,7 @@ fn dns(spec: &Value, path: &str, found: &mut Findings) {
         let name = text(search).trim_end_matches('.');
         if !name.is_empty() {
             // A label may begin with an underscore, or have some inside.
-            let labels = name
-                .split('.')
-                .map(|label| label.strip_prefix('_').unwrap_or(label));
+            let labels = name.split('.').map(|label| label.trim_prefix('_'));
             found.all(
                 &format!("{at}.searches[{index}]"),
                 name,

@@ -150,9 +150,10 @@ fn dropped(port: &Port, interface: &str, by: &str) -> Row {
         ),
     };
     let message = format!("{port} on {interface} is blocked by {by}");
-    match port.is_essential {
-        true => Check::Firewall.finding(message, remedy),
-        false => Check::Firewall.note(message, remedy),
+    if port.is_essential {
+        Check::Firewall.finding(message, remedy)
+    } else {
+        Check::Firewall.note(message, remedy)
     }
 }
 
