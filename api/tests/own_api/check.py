@@ -23,17 +23,16 @@ DATA = API / "tests/data/released/242065c4.tar.xz"
 RECORDED = DATA.with_name("6ac9190b.answers.jsonl")
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
 NEW_FIELDS: set[str] = set()
-# An upgrade waits for `upgrade finish`, which therefore has a level to raise.
-NEW_VALUES = {f".GET upgrade.body.{field}": True for field in ["held", *(f"servers[{index}].manualUpgrade" for index in range(3))]}
-NEW_PATHS = {".POST upgrade/finish.body.revision"}
+# The session's setting was the release's default, so only now is it among the flags for a new server.
+NEW_FLAG = "--manual-upgrade=false"
 # The routes that the last release lacks, and those that only a mirror serves.
 UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any) -> Iterator[str]:
-    old = NEW_VALUES.get(path, old)
-    if path in NEW_PATHS and old == "<absent>":
-        return
+    if path.endswith(".body.flags") and isinstance(new, list):
+        new = [flag for flag in new if flag != NEW_FLAG]
+
     if isinstance(old, dict) and isinstance(new, dict):
         for name in sorted(old.keys() | (new.keys() - NEW_FIELDS)):
             yield from differences(f"{path}.{name}", old.get(name, "<absent>"), new.get(name, "<absent>"))

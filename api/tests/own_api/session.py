@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import re
 import sys
 import time
@@ -37,6 +38,8 @@ class Session(contextlib.ExitStack):
         self.enter_context(processes.running(self.folder / f"{command}.out", self.program, command, *flags))
 
     def start(self) -> None:
+        # As when the answers were recorded, the format level rises by itself.
+        os.environ["RECKON_MANUAL_UPGRADE"] = "false"
         # The nodes have no agents and must stay ready. A busy machine must not cause an election.
         flags = ["--agents=0", f"--api-port={PORT}", "--disk-reserve=104857600", "--node-grace=1h", "--election-timeout=1500ms"]
         self.spawn("up", f"--data-dir={self.folder}", f"--archive=file://{self.folder}/archive", *flags)
