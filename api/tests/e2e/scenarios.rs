@@ -22,22 +22,12 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    quantities_are_stored_in_canonical_form: "03-quantities.sh" with simulated_nodes;
-    the_collector_deletes_only_what_has_no_owner_left: "14-owners-that-are-odd.sh" with simulated_nodes;
-    a_pod_goes_with_its_last_finalizer_after_the_deadline: "27-finalizer-after-deadline.sh" with simulated_nodes;
-
     a_time_means_the_same_in_every_zone: "19-restore-time-zones.sh" with simulated_nodes;
-    a_restore_across_a_recreated_statefulset_keeps_its_pods: "44-restore-across-regrown-set.sh" with simulated_nodes;
-    a_restore_leaves_a_lock_with_its_holder: "restore-moves-a-lock.sh" with simulated_nodes;
     the_printed_commands_bring_back_a_held_workload: "restore-waits-for-a-pod.sh" with simulated_nodes;
     a_restore_can_be_taken_back: "undo-a-restore.sh" with simulated_nodes;
-    a_restored_custom_resource_has_its_status: "custom-status-restored.sh" with simulated_nodes;
-    a_restore_keeps_an_object_whose_past_a_policy_denies: "restore-deletes.sh" with simulated_nodes;
-    a_restore_obeys_limit_ranges_and_quotas: "restore-limits.sh" with simulated_nodes;
     a_restored_release_names_its_cluster_scoped_objects: "31-restore-uninstalled-release.sh" with simulated_nodes, needs "helm";
     an_undo_takes_back_a_whole_helm_operation: "undo-a-release.sh" with simulated_nodes, needs "helm";
 
-    an_undo_names_the_job_that_blocks_a_cron_job: "undo-blocked-cron-job.sh" with simulated_nodes;
     the_wait_lasts_until_a_job_with_the_change_ends: "undo-waits-for-a-job.sh" with simulated_nodes;
     the_wait_fails_if_the_change_is_applied_again: "undo-applied-again.sh" with simulated_nodes;
     the_wait_fails_if_the_object_is_deleted_again: "undo-deleted-again.sh" with simulated_nodes;
@@ -46,7 +36,6 @@ scenarios! {
     a_surge_pod_without_room_is_no_harm: "undo-on-a-full-cluster.sh" with simulated_nodes;
     new_pods_without_room_are_no_harm: "undo-scaled-to-zero.sh" with simulated_nodes;
     an_undo_spares_the_ready_pods_of_a_sick_workload: "undo-sick-worker.sh" with simulated_nodes;
-    an_undo_brings_back_what_a_wrong_owner_cost: "undo-wrong-owner.sh" with simulated_nodes;
     an_undo_leaves_the_records_of_an_earlier_helm_operation: "undo-earlier-helm-operation.sh" with simulated_nodes, needs "helm";
 
     history_names_the_holder_of_an_issued_certificate: "certificate-in-history.sh" with simulated_nodes;

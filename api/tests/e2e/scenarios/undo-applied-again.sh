@@ -14,3 +14,4 @@ repeat apply web:2
 run 1 undo "$moment" --restart --wait
 says 'apps/deployments/default/web not back: .*argocd.* changed it again'
 never_says 'The service is back'
+never_says 'in the whole cluster'

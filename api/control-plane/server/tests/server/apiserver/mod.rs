@@ -6,6 +6,7 @@ mod bad_moment;
 pub(crate) mod catalog;
 mod connect;
 mod control_loop;
+mod deletion;
 mod depth;
 mod encodings;
 mod flow_control;

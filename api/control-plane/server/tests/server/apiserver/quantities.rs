@@ -1,4 +1,4 @@
-//! A write that only respells a quantity changes nothing.
+//! Quantities are stored in canonical form, so a write that only respells one changes nothing.
 
 use crate::harness::server;
 use serde_json::{Value, json};
@@ -49,4 +49,40 @@ async fn respelled_quantities_are_no_change() {
             code_of_a_change
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quantities_are_stored_in_canonical_form() {
+    let server = server().await;
+    let create = async |cpu: &Value, memory: &str| {
+        let container = json!({"name": "c", "image": "i", "resources": {"limits": {"cpu": cpu, "memory": memory}}});
+        let template =
+            json!({"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [container]}});
+        let spec =
+            json!({"replicas": 0, "selector": {"matchLabels": {"a": "b"}}, "template": template});
+        let path = "/apis/apps/v1/namespaces/default/deployments";
+        server
+            .json(
+                "POST",
+                path,
+                json!({"metadata": {"generateName": "q-"}, "spec": spec}),
+            )
+            .await
+    };
+
+    for (cpu, memory, stored_cpu, stored_memory) in [
+        (json!("1.2"), "0.5Gi", "1200m", "512Mi"),
+        (json!("2000m"), "2.7Gi", "2", "2899102924800m"),
+        (json!("0.0001"), "129e6", "1m", "129e6"),
+        (json!(0.25), "1024000Ki", "250m", "1000Mi"),
+    ] {
+        let (_, created) = create(&cpu, memory).await;
+        let limits = created.pointer("/spec/template/spec/containers/0/resources/limits");
+        assert_eq!(
+            limits,
+            Some(&json!({"cpu": stored_cpu, "memory": stored_memory})),
+            "{created}"
+        );
+    }
+    assert_eq!(create(&json!("1"), "1K").await.0, 400);
 }

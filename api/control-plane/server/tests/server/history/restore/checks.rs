@@ -170,3 +170,63 @@ async fn an_owner_does_not_return_without_its_secret() {
         ["created configmaps/owner", "created configmaps/top"]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_live_object_stays_if_a_policy_denies_the_past_one_that_would_replace_it() {
+    let server = server().await;
+    put(&server, DEPLOYMENTS, deployment("old", 0)).await;
+    let (request, web) = (moment(&server).await, format!("{DEPLOYMENTS}/web"));
+    delete(&server, &web).await;
+    let live = put(&server, DEPLOYMENTS, deployment("new", 0)).await;
+
+    let rule = json!({"apiGroups": ["apps"], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["deployments"]});
+    let expression = "object.spec.selector.matchLabels.app != 'old'";
+    let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": expression}]});
+    let binding = json!({"policyName": "deny", "validationActions": ["Deny"]});
+    for (plural, spec) in [("policies", policy), ("policybindings", binding)] {
+        let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}");
+        put(
+            &server,
+            &path,
+            json!({"metadata": {"name": "deny"}, "spec": spec}),
+        )
+        .await;
+    }
+
+    let done = restore(&server, request).await;
+    assert!(
+        notes(&done["left"])
+            .concat()
+            .contains("ValidatingAdmissionPolicy"),
+        "{done}"
+    );
+    assert_eq!(
+        field(&server, &web, "/metadata/uid").await,
+        live["metadata"]["uid"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_team_restores_no_pod_without_the_limit_that_its_namespace_requires() {
+    let server = server_with_team().await;
+    put(&server, PODS, pod("p", "i", "any")).await;
+    let request = with(
+        &moment(&server).await,
+        "include",
+        json!([{"resource": "pods"}]),
+    );
+    delete(&server, PODS).await;
+
+    let limits = json!({"limits": [{"type": "Container", "max": {"memory": "128Mi"}}]});
+    let ranges = "/api/v1/namespaces/default/limitranges";
+    put(
+        &server,
+        ranges,
+        json!({"metadata": {"name": "l"}, "spec": limits}),
+    )
+    .await;
+
+    let done = as_team(&server, request, 200).await;
+    assert!(notes(&done["left"]).concat().contains("memory"), "{done}");
+    assert_eq!(field(&server, PODS, "/items").await, json!([]));
+}

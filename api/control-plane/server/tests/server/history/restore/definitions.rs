@@ -1,6 +1,8 @@
 //! Restores of CustomResourceDefinitions that have changed or were replaced since.
 
-use super::{gone, items, newest, notes, patch, put, restore};
+use super::{
+    RUNS, a_run, define_runs, delete, field, gone, items, newest, notes, patch, put, restore, there,
+};
 use crate::apiserver::catalog::definitions::{
     BOXES, BOXES_V2, DEFINITIONS, a_box, define, version,
 };
@@ -111,4 +113,27 @@ async fn a_definition_is_never_deleted_in_order_to_replace_it() {
         "{done}"
     );
     assert_eq!(server.get(&format!("{cluster_boxes}/new")).await.0, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_definition_returns_with_its_objects_and_their_status() {
+    let server = server().await;
+    define_runs(&server).await;
+    put(&server, RUNS, a_run("r")).await;
+    let (run, status) = (format!("{RUNS}/r"), json!({"externalID": "vol-1"}));
+    patch(&server, &format!("{run}/status"), json!({"status": status})).await;
+    let at = newest(&server).await.to_string();
+
+    let definition = &format!("{DEFINITIONS}/runs.example.com");
+    delete(&server, definition).await;
+    gone(&server, definition).await;
+
+    let resource = "apiextensions.k8s.io/customresourcedefinitions";
+    restore(
+        &server,
+        json!({"at": at, "resource": resource, "name": "runs.example.com"}),
+    )
+    .await;
+    there(&server, &run).await;
+    assert_eq!(field(&server, &run, "/status").await, status);
 }

@@ -154,3 +154,51 @@ async fn the_endpoints_of_a_selector_are_left_to_their_controller() {
     there(&server, &format!("{endpoints}/old")).await;
     gone(&server, &format!("{endpoints}/new")).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_and_why_name_the_job_that_blocks_a_cron_job() {
+    let server = server().await;
+    furnished(&server, "default").await;
+    let spec = json!({"schedule": "@every 5s", "suspend": true, "concurrencyPolicy": "Forbid", "jobTemplate": {"spec": job_spec(1)}});
+    put(
+        &server,
+        CRON_JOBS,
+        json!({"metadata": {"name": "backup"}, "spec": spec}),
+    )
+    .await;
+
+    // No node matches the mistaken selector, so the Job never ends.
+    let path = format!("{CRON_JOBS}/backup");
+    let template = json!({"spec": {"nodeSelector": {"kubernetes.io/os": "linx"}}});
+    let mistake = json!({"spec": {"jobTemplate": {"spec": {"template": template}}}});
+    let changed = write_as(&server, "ops", &format!("PATCH {path}"), mistake).await;
+    patch(&server, &path, json!({"spec": {"suspend": false}})).await;
+    let jobs = listed(&server, JOBS, |jobs| jobs.len() == 1).await;
+    let job = jobs[0]["metadata"]["name"].as_str().unwrap();
+    pods(&server, job, 1).await;
+
+    let request = json!({"undo": {"user": "ops", "since": changed["metadata"]["resourceVersion"]}});
+    let done = restore(&server, request.clone()).await;
+    let [stale] = &notes(&done["stalePods"])[..] else {
+        panic!("{done}");
+    };
+    let cure = format!("kubectl delete job -n default {job}");
+    assert!(
+        stale.starts_with(&format!("batch/jobs/default/{job}:")),
+        "{stale}"
+    );
+    assert!(stale.ends_with(&cure), "{stale}");
+    let (_, why) = server
+        .get("/reckon/v1/why?resource=batch/cronjobs&namespace=default&name=backup&diagnose=true")
+        .await;
+    assert!(why.to_string().contains(&cure), "{why}");
+
+    let options = json!({"propagationPolicy": "Background"});
+    write_as(&server, "root", &format!("DELETE {JOBS}/{job}"), options).await;
+    pods(&server, job, 0).await;
+    let again = restore(&server, request).await;
+    assert_eq!(
+        (&again["items"], &again["stalePods"]),
+        (&json!([]), &Value::Null)
+    );
+}

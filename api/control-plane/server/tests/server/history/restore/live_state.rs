@@ -242,3 +242,31 @@ async fn a_pod_that_its_operator_has_deleted_stays_deleted() {
     assert_eq!(items(&done), ["created pods/by-person"], "{done}");
     assert_eq!(done["liveState"][0]["key"], "pods/default/by-operator");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_in_endpoints_or_in_a_config_map_stays_with_its_holder() {
+    let server = server().await;
+    let lists = ["/api/v1/namespaces/default/endpoints", MAPS];
+    for list in lists {
+        put(&server, list, lock("pg-0")).await;
+    }
+    put(&server, MAPS, map("app", "1")).await;
+    let request = moment(&server).await;
+
+    for list in lists {
+        patch(&server, &format!("{list}/lock"), lock("pg-1")).await;
+    }
+    delete(&server, &format!("{MAPS}/app")).await;
+
+    let done = restore(&server, request).await;
+    assert_eq!(items(&done), ["created configmaps/app"], "{done}");
+    for list in lists {
+        let leader = field(
+            &server,
+            &format!("{list}/lock"),
+            "/metadata/annotations/leader",
+        )
+        .await;
+        assert_eq!(leader, "pg-1", "{list}");
+    }
+}

@@ -129,3 +129,29 @@ async fn pod_that_was_adopted_since_is_released() {
     assert_eq!(again["metadata"]["uid"], bare["metadata"]["uid"]);
     assert_eq!(again["metadata"]["ownerReferences"], Value::Null);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_brings_back_what_a_wrong_owner_cost() {
+    let server = server().await;
+    furnished(&server, "default").await;
+    put(&server, MAPS, map("web", "1")).await;
+    let path = format!("{MAPS}/web");
+
+    let absent = json!({"apiVersion": "v1", "kind": "Secret", "name": "absent", "uid": "11111111-1111-4111-8111-111111111111"});
+    let mistake = json!({"metadata": {"ownerReferences": [absent]}});
+    let changed = write_as(&server, "ops", &format!("PATCH {path}"), mistake).await;
+    gone(&server, &path).await;
+
+    let revision: u64 = changed["metadata"]["resourceVersion"]
+        .as_str()
+        .unwrap()
+        .parse()
+        .unwrap();
+    let done = restore(&server, json!({"undo": {"revision": revision}})).await;
+    assert_eq!(done["exitCode"], 0, "{done}");
+    assert_eq!(field(&server, &path, "/data/text").await, "1");
+    assert_eq!(
+        field(&server, &path, "/metadata/ownerReferences").await,
+        Value::Null
+    );
+}
