@@ -163,7 +163,7 @@ async fn failover_gap(api: &Api, cluster: &mut Cluster) -> Result<Duration> {
     let mut binds = Binds::watch(api, follower, objects::PROBE).await?;
     let creating = async {
         let mut ticks = interval(PROBE_INTERVAL);
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             ticks.tick().await;
             let (api, body) = (api.clone(), objects::probe(number).to_string());
             // A create may fail while there is no leader, and the next one takes its place.
