@@ -9,11 +9,12 @@ import os
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from lab import processes
+from lab.failure import require
+from lab.waiting import until
 
 PROGRAM = os.path.abspath(sys.argv[1])
 RELEASED = os.path.abspath(sys.argv[2])
@@ -30,16 +31,13 @@ def run(line: str) -> str:
 
 def wait_for(line: str, *texts: str) -> None:
     """Repeats a command until it succeeds and prints all the texts."""
-    deadline = time.monotonic() + LIMIT_S
-    while True:
-        try:
-            output = run(line)
-            if all(text in output for text in texts):
-                return
-        except subprocess.CalledProcessError as error:
-            output = error.output
-        assert time.monotonic() < deadline, f"{line} does not print {texts}: {output}"
-        time.sleep(1)
+
+    def prints_all() -> bool:
+        done = subprocess.run(line.split(), text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120, check=False)
+        require(done.returncode == 0 and all(text in done.stdout for text in texts), done.stdout)
+        return True
+
+    until(f"{line} to print {texts}", prints_all, LIMIT_S)
 
 
 def server(program: str, name: str, address: str, *flags: str) -> contextlib.AbstractContextManager[object]:
@@ -50,13 +48,13 @@ def server(program: str, name: str, address: str, *flags: str) -> contextlib.Abs
 def wait_until_archived(program: str, name: str) -> None:
     """Writes an object, and waits until the cluster calls it recoverable although no server has the key."""
     revision = int(run(f"kubectl create configmap {name} --output=jsonpath={{.metadata.resourceVersion}}"))
-    deadline = time.monotonic() + LIMIT_S
-    while True:
+
+    def is_recoverable() -> bool:
         recovery = json.loads(run(f"{program} status --output=json"))["recovery"]
-        if recovery and recovery["recoverable"] and recovery["revision"] >= revision:
-            break
-        assert time.monotonic() < deadline, f"revision {revision} is not recoverable: {recovery}"
-        time.sleep(1)
+        require(recovery and recovery["recoverable"] and recovery["revision"] >= revision, f"the status has {recovery}")
+        return True
+
+    until(f"revision {revision} to be recoverable", is_recoverable, LIMIT_S)
     wait_for(f"{program} status", WARNING)
 
 
