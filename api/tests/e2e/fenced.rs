@@ -92,6 +92,10 @@ fn it_serves_nobody_and_is_replaced_under_an_empty_directory() {
     assert_eq!(api.metric("reckon_fenced"), 1.0);
     let said = said_by(&cluster.reckon(&["status"]));
     assert!(said.contains("fenced") && said.contains(&why), "{said}");
+    let gate = cluster.reckon(&["member", "can-stop", "server-2"]);
+    let said = said_by(&gate);
+    assert_eq!(gate.status.code(), Some(4), "{said}");
+    assert!(said.contains("because it is fenced"), "{said}");
     // The others serve, and agents are theirs.
     assert_eq!(cluster.api(2).get(&before).code, 200);
 

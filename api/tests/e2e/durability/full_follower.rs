@@ -24,11 +24,13 @@ fn full_a_follower_with_a_full_disk_does_not_count() {
     lab.eventually("reckon status", &verdict);
     lab.eventually("reckon doctor --kubeconfig kubeconfig", reason);
     lab.eventually("reckon upgrade status", reason);
+    lab.refused("reckon member can-stop s2", "s3 does not count");
     let metric = r#"reckon_raft_voter_not_counted{voter="s3",reason="LowOnSpace"}"#;
     assert_eq!(lab.api(1).metric(metric), 1.0);
 
     lab.sh("rm s3/data/other");
     lab.eventually("reckon status", "The cluster can lose s1, s2 or s3.");
+    lab.sh("reckon member can-stop s2 --wait 1m");
     lab.stop(2);
     lab.write(1, "without-s2", 1);
 }

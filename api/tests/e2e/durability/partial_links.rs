@@ -98,6 +98,8 @@ fn followers_that_cannot_reach_each_other_make_the_leader_indispensable() {
     let messages = Vec::from_iter(findings(&lab).iter().map(|row| row["message"].clone()));
     assert_eq!(messages, ["s2 cannot reach s3", "s3 cannot reach s2", risk]);
     lab.says("reckon upgrade status", risk);
+    lab.refused("reckon member can-stop s1", "cannot lose s1");
+    lab.sh("reckon member can-stop s2 --wait 1m");
     let leader = lab.api(1);
     assert_eq!(leader.metric(r#"reckon_raft_can_lose{voter="s1"}"#), 0.0);
     assert_eq!(leader.metric(r#"reckon_raft_can_lose{voter="s2"}"#), 1.0);

@@ -5,7 +5,7 @@
 use protocol::{Peer, Resilience, Status};
 
 /// The smallest cluster that is meant to survive the loss of a voter.
-const REDUNDANT_VOTERS: usize = 3;
+pub(super) const REDUNDANT_VOTERS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Majority {

@@ -20,7 +20,7 @@ pub const LINK_REMEDY: &str =
     "check the firewalls and routes between them, and their logs for a rejected certificate";
 
 /// Such as `a, b or c`.
-fn list(names: &[impl AsRef<str>], conjunction: &str) -> String {
+pub(super) fn list(names: &[impl AsRef<str>], conjunction: &str) -> String {
     let names = Vec::from_iter(names.iter().map(|it| escape(it.as_ref())));
     match names.split_last() {
         Some((last, rest)) if !rest.is_empty() => {

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::join_all;
-use protocol::{Peer, Received, Status};
+use futures::stream::{FuturesUnordered, StreamExt};
+use protocol::{MemberList, Peer, Received, Status};
 
 use super::{Client, RequestError, Server, release};
 
 /// A server that hangs is reported sooner than a write would give up on it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A server looks for a leader for 10 s before it says that there is none.
+const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub struct Member {
     /// Named as the cluster names it, where that is known.
@@ -56,12 +59,27 @@ pub async fn discover(client: &Client) -> Result<Vec<Member>> {
     Ok(found)
 }
 
+/// The leader's list, which a server gives only if a majority confirms it. The kubeconfig's servers are asked at once, because one may hang.
+pub async fn list(client: &Client) -> Result<MemberList, RequestError> {
+    let mut calls = FuturesUnordered::new();
+    for server in client.servers() {
+        let call = server.read::<MemberList>("/reckon/v1/members");
+        calls.push(server.within(LIST_TIMEOUT, call));
+    }
+
+    let mut earlier_error = None;
+    while let Some(answer) = calls.next().await {
+        match answer {
+            Ok(list) => return Ok(list),
+            Err(error) => earlier_error = Some(error.or_earlier(earlier_error)),
+        }
+    }
+    Err(earlier_error.expect("a client has at least one server"))
+}
+
 async fn ask(mut server: Server, in_kubeconfig: bool) -> Member {
-    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, server.read("/reckon/v1/status")).await;
-    let status: Result<Received<Status>, _> = answer.unwrap_or_else(|_| {
-        let waited = format!("timed out after {} s", RESPONSE_TIMEOUT.as_secs());
-        Err(server.unreachable(true, waited))
-    });
+    let call = server.read::<Received<Status>>("/reckon/v1/status");
+    let status = server.within(RESPONSE_TIMEOUT, call).await;
     if let Ok(status) = &status
         && !status.name.is_empty()
     {

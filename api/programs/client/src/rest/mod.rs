@@ -8,6 +8,7 @@ mod identity;
 mod lines;
 pub mod members;
 mod not_reckon;
+pub mod probe;
 mod release;
 mod server;
 pub mod transport;

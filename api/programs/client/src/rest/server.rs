@@ -199,6 +199,18 @@ impl Server {
         }
     }
 
+    /// Limits the time of a whole call to this server, its body included.
+    pub async fn within<T>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = Result<T, RequestError>>,
+    ) -> Result<T, RequestError> {
+        match tokio::time::timeout(limit, call).await {
+            Ok(answer) => answer,
+            Err(_) => Err(self.unreachable(true, format!("timed out after {} s", limit.as_secs()))),
+        }
+    }
+
     pub fn unreachable(&self, connected: bool, reason: impl ToString) -> RequestError {
         RequestError::Unreachable {
             server: self.name.clone(),

@@ -54,6 +54,7 @@ const OTHERS: &[&str] = &[
     "access Viewer -o json",
     "status -o json",
     "member list -o json",
+    "member can-stop server-1 -o json",
     "member history server-1 -o json",
     "member promote none",
     "member remove none",

@@ -1,6 +1,7 @@
 //! `reckon member`: lists and changes the cluster's servers. One file per subcommand.
 
 mod add;
+mod can_stop;
 mod history;
 mod list;
 mod promote;
@@ -22,6 +23,7 @@ use crate::rest::RequestError;
 #[command(after_help = "\
 Examples:
   reckon member list
+  reckon member can-stop server-2 --wait 5m
   reckon member remove server-2
   reckon member transfer-leader server-3
 
@@ -36,6 +38,8 @@ pub struct Args {
 enum Command {
     /// List the members and invited servers, with their role, address and replication lag
     List(list::Args),
+    /// Exit with 0 only if the cluster can lose a server now, as for a reboot or an upgrade
+    CanStop(can_stop::Args),
     /// Invite a server that is not to have the CA's key, and print the command that starts it
     Add(add::Args),
     /// Promote a learner that has caught up to a voter
@@ -51,6 +55,7 @@ enum Command {
 pub async fn run(args: Args) -> Result<ExitCode> {
     match args.command {
         Command::List(args) => list::run(args).await,
+        Command::CanStop(args) => can_stop::run(args).await,
         Command::Add(args) => add::run(args).await,
         Command::Promote(args) => promote::run(args).await,
         Command::Remove(args) => remove::run(args).await,
