@@ -25,6 +25,7 @@ pub mod logs;
 pub mod mcp;
 pub mod member;
 pub mod mirror_note;
+mod node_note;
 pub mod plan;
 pub mod quorum;
 pub mod quorum_note;

@@ -8,6 +8,7 @@ use protocol::{Peer, Received, RecoveryStatus, RecoveryWarning, Resilience, Stat
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
+use super::node_note::Nodes;
 use super::quorum::{Liveness, Majority, Quorum};
 use super::{mirror_note, quorum_note, retention};
 use crate::connection::Connection;
@@ -43,6 +44,8 @@ struct Summary {
     resilience: Option<Resilience>,
     /// The members that answer this command or are out of its reach, and do not answer the leader.
     silent: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<Nodes>,
     members: Vec<Report>,
     #[serde(skip_serializing_if = "Option::is_none")]
     recovery: Option<RecoveryStatus>,
@@ -93,6 +96,7 @@ fn without_members<S: Serializer>(status: &Received<Status>, to: S) -> Result<S:
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let discovered = members::discover(&args.connection.client()?).await?;
+    let nodes = Nodes::read(&discovered).await;
     let answered = discovered.iter().any(|member| member.status.is_ok());
     let mut members = Vec::from_iter(discovered.into_iter().map(|member| match member.status {
         Ok(status) => Report::Answered(Box::new(status)),
@@ -105,7 +109,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }),
     }));
     members.sort_by(|one, other| one.name().cmp(other.name()));
-    let status = summary(members);
+    let mut status = summary(members);
+    status.nodes = nodes;
     output::print(args.connection.output, &status, || text(&status))?;
     Ok(if answered {
         ExitCode::SUCCESS
@@ -141,6 +146,7 @@ fn summary(members: Vec<Report>) -> Summary {
         majority,
         resilience: quorum.as_ref().and_then(Quorum::resilience).cloned(),
         silent,
+        nodes: None,
         members,
     }
 }
@@ -218,6 +224,7 @@ fn text(summary: &Summary) -> String {
     }
     source_note(summary)
         .into_iter()
+        .chain(summary.nodes.as_ref().and_then(Nodes::note))
         .chain(upgrade_note(summary))
         .for_each(|it| note(&it));
     if let Some(reach) = furthest.and_then(reach) {

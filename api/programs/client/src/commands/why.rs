@@ -3,6 +3,7 @@
 mod changes;
 pub(super) mod diagnosis;
 mod lines;
+mod servers;
 mod source_logs;
 mod state;
 
@@ -17,8 +18,10 @@ use super::event_text::{actor, changes, intent, mutations, subject};
 use super::resource::{Target, escape};
 use super::scope::Scope;
 use crate::connection::Connection;
+use crate::rest::members;
 use crate::{input, output};
 use diagnosis::Frame;
+use servers::{Servers, WithServers};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -42,7 +45,7 @@ pub struct Args {
     /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
-    /// Without an object: all namespaces, and cluster-scoped objects
+    /// Without an object: all namespaces, cluster-scoped objects, and servers that are down
     #[arg(short = 'A', long, conflicts_with_all = ["namespace", "object"])]
     all_namespaces: bool,
     /// Explain the change at this revision instead of the object's present state
@@ -96,8 +99,18 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let namespace = if args.all_namespaces { "" } else { namespace };
         let faults = faults(namespace).await?;
         let scope = Scope::of_namespace(namespace);
-        output::print(args.connection.output, &scope.label(&faults), || {
-            diagnosis::faults(&faults, Some(&scope))
+        // History does not record whether a server was down.
+        let servers = if args.all_namespaces && args.at.is_none() {
+            Servers::of(members::list(&client).await)
+        } else {
+            Servers::default()
+        };
+        let answer = WithServers {
+            answer: scope.label(&faults),
+            servers: &servers,
+        };
+        output::print(args.connection.output, &answer, || {
+            servers.text() + &diagnosis::faults(&faults, Some(&scope))
         })?;
         return Ok(ExitCode::SUCCESS);
     };
