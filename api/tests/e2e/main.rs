@@ -16,6 +16,7 @@ mod autoscaling;
 mod backup;
 mod bad_input;
 mod browser;
+mod can_stop;
 mod clients;
 mod clock;
 mod cloud_provider;
