@@ -101,6 +101,10 @@ fn upgrade(release: Release) {
             assert_eq!(level(&cluster), release.level());
             versions_become(&cluster, release, [true, true, false]);
         }
+        if name.starts_with("server") {
+            let gate = format!("member can-stop {name} --wait 2m");
+            command(&cluster, reckon(), &gate);
+        }
         cluster.hosts.host(name).stop("reckon", "TERM");
         if name.starts_with("server") {
             cluster.start_server(name, reckon());

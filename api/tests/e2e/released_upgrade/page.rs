@@ -64,7 +64,9 @@ impl<'a> Page<'a> {
             };
             for name in names.iter().filter(|name| hosts.contains(name)) {
                 for line in rest.split("```").next().unwrap().lines() {
-                    let printed = self.run(self.cluster.hosts.host(name), line);
+                    // Every command must succeed, so `&&` adds nothing here.
+                    let line = line.trim().trim_end_matches(" &&").replace("NAME", name);
+                    let printed = self.run(self.cluster.hosts.host(name), &line);
                     print!("{name}$ {line}\n{printed}");
                     output += &printed;
                 }
