@@ -24,7 +24,7 @@ use web::loopback::{Guard, status};
 
 use crate::connection::Connection;
 use crate::output;
-use crate::rest::{Client, RequestError};
+use crate::rest::{Client, RequestError, ResponseBody};
 use crate::signal::shutdown_signal;
 
 /// The same for everyone, so that a link works for a colleague who also runs this command.
@@ -134,7 +134,7 @@ impl Proxy {
     async fn relay(
         &self,
         request: Request<Incoming>,
-    ) -> Result<Response<Incoming>, Box<Response<Bytes>>> {
+    ) -> Result<Response<ResponseBody>, Box<Response<Bytes>>> {
         let (parts, body) = request.into_parts();
         if let Some(own) = self
             .guard

@@ -104,10 +104,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         escape(&args.field_manager),
         escape(namespace)
     );
-    let mut plan: Plan = client.post(&path, &request).await?;
+    let mut plan: Plan = client.query(&path, &request).await?;
     while let Some(next) = plan.next {
         request.since = Some(next.to_string());
-        add_page(&mut plan, client.post(&path, &request).await?);
+        add_page(&mut plan, client.query(&path, &request).await?);
     }
     output::print(args.connection.output, &plan, || if args.since.is_some() { past(&plan) } else { future(&plan) } + &notes(&plan))?;
     let unknown = if args.fail_on_unknown {

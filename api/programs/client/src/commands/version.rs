@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::connection::Connection;
 use crate::output;
 
-const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Long enough to leave a frozen server for another.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -1,6 +1,6 @@
 //! Why a request failed, and whether it may be sent to another server.
 
-use http::StatusCode;
+use http::{Method, StatusCode};
 use serde_json::Value;
 use thiserror::Error;
 
@@ -32,9 +32,19 @@ pub enum RequestError {
 
 /// Whether a request that one server may have applied can be repeated on another.
 #[derive(Clone, Copy)]
-pub(super) enum RequestKind {
+pub enum RequestKind {
     Idempotent,
     NonIdempotent,
+}
+
+impl RequestKind {
+    pub(super) fn of(method: &Method) -> Self {
+        if method.is_safe() {
+            Self::Idempotent
+        } else {
+            Self::NonIdempotent
+        }
+    }
 }
 
 impl RequestError {
@@ -101,6 +111,21 @@ impl RequestError {
             (Self::Rejected { .. }, RequestKind::NonIdempotent)
             | (Self::InvalidResponse { .. }, _) => false,
         }
+    }
+
+    /// Adds that the outcome is unknown, if a write may have reached its server.
+    #[must_use]
+    pub fn with_outcome(mut self, kind: RequestKind) -> Self {
+        if let RequestKind::NonIdempotent = kind
+            && let Self::Unreachable {
+                reason,
+                connected: true,
+                ..
+            } = &mut self
+        {
+            reason.push_str("; the outcome of this request is unknown: it may have been applied, or may be applied later");
+        }
+        self
     }
 
     /// Chooses the error to report after failover. An earlier rejection, such as "no quorum", explains more than a later unreachable

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use http::Response;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use serde::de::DeserializeOwned;
 
+use super::body::ResponseBody;
 use super::error::RequestError;
 use super::server::Server;
 
@@ -17,14 +17,14 @@ const MAX_LINE_BYTES: usize = 64 << 20;
 
 pub struct Lines<'a> {
     server: &'a Server,
-    body: Incoming,
+    body: ResponseBody,
     buffer: Vec<u8>,
     /// The length of the buffer's prefix that is known to contain no newline.
     scanned: usize,
 }
 
 impl<'a> Lines<'a> {
-    pub fn new(server: &'a Server, answer: Response<Incoming>) -> Self {
+    pub fn new(server: &'a Server, answer: Response<ResponseBody>) -> Self {
         Self {
             server,
             body: answer.into_body(),
@@ -63,7 +63,7 @@ impl<'a> Lines<'a> {
                     .then(|| self.server.decode(&last))
                     .transpose();
             };
-            let frame = frame.map_err(|error| self.server.invalid_response(error))?;
+            let frame = frame?;
             let data = frame.data_ref().map(|data| &data[..]);
             self.buffer.extend_from_slice(data.unwrap_or_default());
         }

@@ -1,13 +1,16 @@
 //! An HTTPS client for the servers of a cluster, built from a kubeconfig, with failover between them.
 //!
 //! It also uses the kubeconfig's other contexts that have the same CA and user as the chosen one, because those lead to the same cluster.
-//! A read fails over when a server is down or has no leader. A write that a server may have accepted is never sent to another.
+//! A read fails over when a server is down, is frozen or has no leader. A write that a server may have accepted is never sent to another.
 
+mod body;
 mod error;
 mod identity;
 mod lines;
+mod liveness;
 pub mod members;
 mod not_reckon;
+mod order;
 pub mod probe;
 mod release;
 mod server;
@@ -19,7 +22,6 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, Response, StatusCode};
-use hyper::body::Incoming;
 use kube::Config;
 use protocol::Status;
 use serde::Serialize;
@@ -27,10 +29,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::kubeconfig::{self, ALIAS, Kubeconfig};
-use error::RequestKind;
 use identity::Identity;
 
-pub use error::RequestError;
+pub use body::ResponseBody;
+pub use error::{RequestError, RequestKind};
 pub use lines::Lines;
 pub use server::Server;
 
@@ -70,6 +72,12 @@ impl Client {
                 None => servers.push(server),
             }
         }
+
+        let all = servers.clone();
+        for server in &mut servers {
+            server.compare_with(&all);
+        }
+
         let namespace = chosen.namespace.clone();
         Ok(Self {
             servers,
@@ -124,12 +132,24 @@ impl Client {
             .parse()
             .with_context(|| format!("invalid address '{address}' of the member {name}"))?;
         config.tls_server_name = Some(name.to_owned());
-        Server::new(name, &config, &self.identity)
+
+        let mut server = Server::new(name, &config, &self.identity)?;
+        server.compare_with(&self.servers);
+        Ok(server)
     }
 
     /// Every server, for commands that query each one.
     pub fn servers(&self) -> &[Server] {
         &self.servers
+    }
+
+    /// Every server once, in the order in which to try them. Each is chosen when its turn comes, because a failure changes the order.
+    pub fn failover_order(&self) -> impl Iterator<Item = &Server> + Send {
+        let mut untried = Vec::from_iter(&self.servers);
+        std::iter::from_fn(move || {
+            let next = (0..untried.len()).min_by_key(|index| order::rank(untried[*index].url()))?;
+            Some(untried.remove(next))
+        })
     }
 
     /// Reads a message of Reckon's own API from the first server that can serve it.
@@ -182,7 +202,19 @@ impl Client {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, RequestError> {
-        self.write(Method::POST, path, protocol::to_json(body).into())
+        let body = protocol::to_json(body).into();
+        self.call(RequestKind::NonIdempotent, Method::POST, path, body)
+            .await
+    }
+
+    /// Sends a `POST` that changes nothing, and so fails over as a read does.
+    pub async fn query<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, RequestError> {
+        let body = protocol::to_json(body).into();
+        self.call(RequestKind::Idempotent, Method::POST, path, body)
             .await
     }
 
@@ -192,30 +224,22 @@ impl Client {
         method: Method,
         path: &str,
     ) -> Result<T, RequestError> {
-        self.write(method, path, Bytes::new()).await
+        self.call(RequestKind::NonIdempotent, method, path, Bytes::new())
+            .await
     }
 
-    /// Fails over only if a server certainly did not apply the write.
-    async fn write<T: DeserializeOwned>(
+    async fn call<T: DeserializeOwned>(
         &self,
+        kind: RequestKind,
         method: Method,
         path: &str,
         body: Bytes,
     ) -> Result<T, RequestError> {
-        let mut answer = self
-            .with_failover(RequestKind::NonIdempotent, |server| {
-                let (method, body) = (method.clone(), body.clone());
-                async move { server.ask(method, path, body).await }.boxed()
-            })
-            .await;
-        if let Err(RequestError::Unreachable {
-            reason, connected, ..
-        }) = &mut answer
-            && *connected
-        {
-            reason.push_str("; the request may have been applied");
-        }
-        answer
+        self.with_failover(kind, |server| {
+            let (method, body) = (method.clone(), body.clone());
+            async move { server.ask(method, path, body).await }.boxed()
+        })
+        .await
     }
 
     /// Like `get`, but returns the raw body.
@@ -242,13 +266,8 @@ impl Client {
         path: &'a str,
         accept: &'a str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, RequestError> {
-        let kind = if method.is_safe() {
-            RequestKind::Idempotent
-        } else {
-            RequestKind::NonIdempotent
-        };
-        self.with_failover(kind, |server| {
+    ) -> Result<Response<ResponseBody>, RequestError> {
+        self.with_failover(RequestKind::of(method), |server| {
             let sent = server.exchange_as(method.clone(), path, accept, body.clone());
             sent.boxed()
         })
@@ -262,12 +281,12 @@ impl Client {
         ask: impl Fn(&'a Server) -> BoxFuture<'a, Result<T, RequestError>> + Send + Sync,
     ) -> Result<T, RequestError> {
         let mut earlier_error = None;
-        for server in &self.servers {
+        for server in self.failover_order() {
             match ask(server).await {
                 Err(failure) if failure.should_fail_over(kind) => {
                     earlier_error = Some(failure.or_earlier(earlier_error));
                 }
-                answer => return answer,
+                answer => return answer.map_err(|failure| failure.with_outcome(kind)),
             }
         }
         Err(earlier_error.expect("a client has at least one server"))

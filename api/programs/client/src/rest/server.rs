@@ -1,33 +1,44 @@
 //! Requests to one server.
 
-use std::time::Duration;
+use std::future::pending;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use eventstore::json::MAX_DEPTH;
+use futures::FutureExt;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
-
+use hyper_util::client::legacy::connect::capture_connection;
 use kube::Config;
-
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::time::{sleep, timeout};
 
-use super::error::RequestError;
+use super::body::ResponseBody;
+use super::error::{RequestError, RequestKind};
 use super::identity::Identity;
+use super::liveness::Liveness;
+use super::order;
 use super::transport::{Transport, TransportError};
 
 /// The time allowed until the response headers arrive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The limit for a buffered response. The largest object is 3 MiB, and a long history is many times that.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
+/// On a slow link, a larger request body may keep a probe waiting for so long that a healthy server would look frozen.
+const SMALL_BODY_BYTES: usize = 16 << 10;
+/// A server whose failure took this long is tried last from then on. A quicker failure costs little to repeat.
+const SLOW_FAILURE: Duration = Duration::from_secs(1);
+
+pub(super) const FROZEN: &str = "it is silent while another server answers";
 
 #[derive(Clone)]
 pub struct Server {
     pub name: String,
     pub(super) timeout: Duration,
+    pub(super) liveness: Liveness,
     transport: Transport,
 }
 
@@ -38,11 +49,21 @@ impl Server {
         if config.cluster_url.scheme_str() != Some("https") {
             bail!("the server URL {url} in the kubeconfig must use https");
         }
+
+        let transport = Transport::new(config, identity, true)?;
         Ok(Self {
             name: name.to_string(),
             timeout: RESPONSE_TIMEOUT,
-            transport: Transport::new(config, identity, true)?,
+            liveness: Liveness::new(transport.clone()),
+            transport,
         })
+    }
+
+    /// From now on, a request fails if this server is silent while one of `servers` answers.
+    pub(super) fn compare_with(&mut self, servers: &[Self]) {
+        for other in servers {
+            self.liveness.compare_with(&other.liveness);
+        }
     }
 
     pub fn url(&self) -> &str {
@@ -97,7 +118,7 @@ impl Server {
         &self,
         method: Method,
         path: &str,
-    ) -> Result<Response<Incoming>, RequestError> {
+    ) -> Result<Response<ResponseBody>, RequestError> {
         self.exchange(method, path, Bytes::new()).await
     }
 
@@ -107,7 +128,7 @@ impl Server {
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, RequestError> {
+    ) -> Result<Response<ResponseBody>, RequestError> {
         self.exchange_as(method, path, "application/json", body)
             .await
     }
@@ -119,10 +140,10 @@ impl Server {
         path: &str,
         accept: &str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, RequestError> {
+    ) -> Result<Response<ResponseBody>, RequestError> {
         let answer = self.attempt(method, path, accept, body).await;
-        if let Err(RequestError::Rejected { code, .. }) = &answer
-            && matches!(code.as_u16(), 403 | 404)
+        let code = answer.as_ref().err().and_then(RequestError::code);
+        if matches!(code, Some(403 | 404))
             && (path.starts_with(protocol::routes::PREFIX) || path.starts_with("/at/"))
             && let Some(message) = Box::pin(super::not_reckon::describe(self)).await
         {
@@ -148,9 +169,12 @@ impl Server {
         } else {
             body.to_string().into()
         };
-        let answer = self
-            .body(self.attempt(method, path, "application/json", body).await?)
-            .await?;
+        let kind = RequestKind::of(&method);
+        let answer = match self.attempt(method, path, "application/json", body).await {
+            Ok(response) => self.body(response).await,
+            Err(failure) => Err(failure),
+        };
+        let answer = answer.map_err(|failure| failure.with_outcome(kind))?;
         eventstore::json::parse(&answer, MAX_DEPTH).map_err(|error| self.invalid_response(error))
     }
 
@@ -160,25 +184,14 @@ impl Server {
         path: &str,
         accept: &str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, RequestError> {
+    ) -> Result<Response<ResponseBody>, RequestError> {
         let head = Request::builder().method(&method).header(ACCEPT, accept);
         let head = match method {
             Method::PATCH => head.header(CONTENT_TYPE, "application/json-patch+json"),
             Method::POST | Method::DELETE => head.header(CONTENT_TYPE, "application/json"),
             _ => head,
         };
-        let answer =
-            match tokio::time::timeout(self.timeout, self.transport.send(head, path, body)).await {
-                Ok(Ok(answer)) => answer,
-                Ok(Err(TransportError::Credentials(why) | TransportError::Connect(why))) => {
-                    return Err(self.unreachable(false, why));
-                }
-                Ok(Err(TransportError::Exchange(why))) => return Err(self.unreachable(true, why)),
-                Err(_) => {
-                    let waited = format!("timed out after {} s", self.timeout.as_secs());
-                    return Err(self.unreachable(true, waited));
-                }
-            };
+        let answer = self.response(head, path, body).await?;
         super::warnings::print(answer.headers());
         if answer.status().is_success() {
             return Ok(answer);
@@ -189,13 +202,70 @@ impl Server {
         Err(RequestError::from_status(code, &status, &body))
     }
 
-    async fn body(&self, answer: Response<Incoming>) -> Result<Bytes, RequestError> {
+    /// Waits for the response's headers, whatever its status.
+    async fn response(
+        &self,
+        head: http::request::Builder,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Response<ResponseBody>, RequestError> {
+        let is_upload = body.len() > SMALL_BODY_BYTES;
+        let mut request = timeout(self.timeout, self.transport.prepare(head, path, body))
+            .await
+            .map_err(|_| self.unreachable(false, "timed out waiting for the credentials"))?
+            .map_err(|error| self.transport_error(error))?;
+
+        // Nothing is sent until the request has a connection whose TLS handshake is complete.
+        let connection = capture_connection(&mut request);
+        let is_connected = || connection.connection_metadata().is_some();
+        let frozen = async {
+            self.liveness.clone().until_frozen().boxed().await;
+            if is_upload && is_connected() {
+                pending::<()>().await;
+            }
+        };
+
+        let started = Instant::now();
+        let failure = tokio::select! {
+            biased;
+            answer = self.transport.dispatch(request) => match answer {
+                Ok(response) => {
+                    self.liveness.note_heard();
+                    return Ok(response.map(|body| ResponseBody::new(body, self.clone())));
+                }
+                Err(error) => self.transport_error(error),
+            },
+            () = frozen => self.unreachable(is_connected(), FROZEN),
+            () = sleep(self.timeout) => {
+                let waited = format!("timed out after {} s", self.timeout.as_secs());
+                self.unreachable(is_connected(), waited)
+            }
+        };
+        if started.elapsed() >= SLOW_FAILURE {
+            order::try_last(self.url());
+        }
+        Err(failure)
+    }
+
+    fn transport_error(&self, error: TransportError) -> RequestError {
+        match error {
+            TransportError::Credentials(why) | TransportError::Connect(why) => {
+                self.unreachable(false, why)
+            }
+            TransportError::Exchange(why) => self.unreachable(true, why),
+        }
+    }
+
+    async fn body(&self, answer: Response<ResponseBody>) -> Result<Bytes, RequestError> {
         match Limited::new(answer.into_body(), MAX_RESPONSE_BYTES)
             .collect()
             .await
         {
             Ok(body) => Ok(body.to_bytes()),
-            Err(error) => Err(self.invalid_response(error)),
+            Err(error) => Err(match error.downcast::<RequestError>() {
+                Ok(failure) => *failure,
+                Err(too_large) => self.invalid_response(too_large),
+            }),
         }
     }
 
@@ -207,7 +277,10 @@ impl Server {
     ) -> Result<T, RequestError> {
         match tokio::time::timeout(limit, call).await {
             Ok(answer) => answer,
-            Err(_) => Err(self.unreachable(true, format!("timed out after {} s", limit.as_secs()))),
+            Err(_) => {
+                super::order::try_last(self.url());
+                Err(self.unreachable(true, format!("timed out after {} s", limit.as_secs())))
+            }
         }
     }
 

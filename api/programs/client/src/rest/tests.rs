@@ -1,5 +1,8 @@
 //! Which servers a client uses, and when it fails over.
 
+mod fake_server;
+mod frozen;
+
 use std::future::ready;
 use types::error::StatusError;
 

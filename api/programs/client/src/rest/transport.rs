@@ -135,6 +135,17 @@ impl Transport {
         path: &str,
         body: Bytes,
     ) -> Result<Response<Incoming>, TransportError> {
+        let request = self.prepare(head, path, body).await?;
+        self.dispatch(request).await
+    }
+
+    /// Builds a request with the user's credentials, which may run a plugin.
+    pub(super) async fn prepare(
+        &self,
+        head: http::request::Builder,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Request<Full<Bytes>>, TransportError> {
         let request = head
             .uri(format!("{}{path}", self.url))
             .body(Full::new(body));
@@ -145,6 +156,20 @@ impl Transport {
             .await
             .map_err(|error| TransportError::Credentials(error.to_string()))?;
         request.headers_mut().extend(identity);
+        Ok(request)
+    }
+
+    /// A request that a running server answers at once. It has no token, whose check may wait for a webhook or for a majority.
+    pub(super) fn probe(&self) -> Request<Full<Bytes>> {
+        Request::get(format!("{}/livez", self.url))
+            .body(Full::default())
+            .expect("a URL with a longer path is still valid")
+    }
+
+    pub(super) async fn dispatch(
+        &self,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, TransportError> {
         request.headers_mut().insert(
             header::USER_AGENT,
             HeaderValue::from_static(concat!("reckon/", env!("CARGO_PKG_VERSION"))),
@@ -164,7 +189,7 @@ fn pooled(connector: impl Connect + Clone + Send + Sync + 'static) -> Http {
 }
 
 /// Displays an error's root cause, because hyper itself only reports "client error (Connect)".
-struct RootCause<'a>(&'a (dyn std::error::Error + 'static));
+pub(super) struct RootCause<'a>(pub &'a (dyn std::error::Error + 'static));
 
 impl std::fmt::Display for RootCause<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::commands::resource::escape;
 use crate::output;
-use crate::rest::{Client, Lines, RequestError, Server};
+use crate::rest::{Client, Lines, RequestError, RequestKind, Server};
 
 /// Rounds of all servers in which nothing more was done, and the pause between two: an election, or a server that is started again.
 const ROUNDS_MAX: usize = 30;
@@ -59,7 +59,7 @@ impl Restore {
         let mut rounds = 0;
         loop {
             let mut earlier_error = None;
-            for server in client.servers() {
+            for server in client.failover_order() {
                 let before = self.revisions().len();
                 match self.listen(server).await {
                     Ok(answer) => {
@@ -68,7 +68,7 @@ impl Restore {
                     }
                     Err(failure) if !self.may_go_on(&failure) => {
                         self.bar.finish_and_clear();
-                        return Err(failure.into());
+                        return Err(failure.with_outcome(self.kind()).into());
                     }
                     Err(failure) => earlier_error = Some(failure.or_earlier(earlier_error)),
                 }
@@ -81,7 +81,7 @@ impl Restore {
             if !self.has_begun() || rounds > ROUNDS_MAX {
                 self.bar.finish_and_clear();
                 return match self.revisions() {
-                    [] => Err(failure.into()),
+                    [] if !self.has_begun() || self.asked.dry_run => Err(failure.into()),
                     _ => Err(failure).with_context(|| self.so_far()),
                 };
             }
@@ -121,6 +121,14 @@ impl Restore {
         self.bar.suspend(|| output::eprint_line(&line));
     }
 
+    fn kind(&self) -> RequestKind {
+        if self.asked.dry_run {
+            RequestKind::Idempotent
+        } else {
+            RequestKind::NonIdempotent
+        }
+    }
+
     fn has_begun(&self) -> bool {
         self.progress.is_some()
     }
@@ -133,7 +141,9 @@ impl Restore {
     fn may_go_on(&self, failure: &RequestError) -> bool {
         match failure {
             RequestError::Diverged { .. } => true,
-            RequestError::Unreachable { connected, .. } => self.has_begun() || !connected,
+            RequestError::Unreachable { connected, .. } => {
+                self.has_begun() || self.asked.dry_run || !connected
+            }
             RequestError::InvalidResponse { .. } => self.has_begun(),
             // One that has not begun has done nothing when it says so.
             RequestError::Rejected { code, .. } => [
@@ -218,6 +228,32 @@ mod tests {
             restore.is_asked = is_asked;
             let said = restore.so_far();
             assert!(said.contains(says), "{is_asked} {dry_run}: {said}");
+        }
+    }
+
+    #[test]
+    fn an_unanswered_restore_is_sent_again_only_if_that_is_safe() {
+        for (connected, dry_run, has_begun, expected) in [
+            (false, false, false, true),
+            (true, false, false, false),
+            (true, true, false, true),
+            // It is resumed by its id.
+            (true, false, true, true),
+        ] {
+            let mut restore = Restore::new(RestoreRequest {
+                dry_run,
+                ..RestoreRequest::default()
+            });
+            restore.progress = has_begun.then(RestoreProgress::default);
+            let failure = RequestError::Unreachable {
+                server: String::new(),
+                url: String::new(),
+                reason: String::new(),
+                connected,
+            };
+
+            let goes_on = restore.may_go_on(&failure);
+            assert_eq!(goes_on, expected, "{connected} {dry_run} {has_begun}");
         }
     }
 

@@ -31,15 +31,16 @@ impl Search<'_> {
             parameter: format!("continue={}", escape(token)),
             failures: 0,
         };
-        for server in self.client.servers().iter().cycle() {
-            let failure = self.stream(server, &mut position, show).await?;
-            position.failures += 1;
-            if is_final(&failure) || position.failures >= MAX_FAILURES {
-                return Err(anyhow!(failure).context("failed to follow history"));
+        loop {
+            for server in self.client.failover_order() {
+                let failure = self.stream(server, &mut position, show).await?;
+                position.failures += 1;
+                if is_final(&failure) || position.failures >= MAX_FAILURES {
+                    return Err(anyhow!(failure).context("failed to follow history"));
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
-        Ok(())
     }
 
     /// Reads one server's stream, and returns why it ended.
