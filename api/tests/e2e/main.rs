@@ -43,6 +43,7 @@ mod firewall;
 mod five_hosts;
 mod fork;
 mod from_backup;
+mod frozen_server;
 mod gitops;
 mod guest;
 mod harness;
