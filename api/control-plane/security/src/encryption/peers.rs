@@ -155,8 +155,15 @@ pub(super) async fn offer_to_all(keeper: &Keeper, keyring: &Keyring) -> Vec<Answ
 
 /// The keyring of the first other member that has this generation.
 pub(super) async fn fetch(keeper: &Keeper, generation: u64) -> Result<Keyring, String> {
+    // Old entries may name members that are gone, and lack those that have the keyring.
+    let next_step = if keeper.replica.has_caught_up() {
+        "; restore the cluster from a backup"
+    } else {
+        " so far; this server is still catching up with the log, and will ask again"
+    };
+    let mut why = format!("no other member has the keyring{next_step}");
+
     let status = keeper.replica.node().status();
-    let mut why = "no other member has the keyring; restore the cluster from a backup".to_owned();
     let mut is_locked = false;
     for member in &status.members {
         let peer = &member.peer;

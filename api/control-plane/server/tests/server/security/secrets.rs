@@ -1,12 +1,14 @@
 //! Encrypted Secrets on whole servers: opting in, members without the key, a member that misses a shred, the archive, and the readers.
 
-use crate::harness::{Server, Setup, cluster_of, cluster_on, server_with};
+use crate::harness::{Place, Server, Setup, cluster_of, cluster_on, server_with, start};
 use apiserver::secrets::{KeyFile, Keyring, KeyringHeader, SECRETS, is_sealed};
 use archive::{Archive, keyring};
 use eventstore::Key;
 use http_body_util::BodyExt;
 use seams::{MemoryHub, SystemEntropy};
+use security::authority::SERVERS_GROUP;
 use serde_json::{Value, json};
+use server::config::Joined;
 use std::path::Path;
 use std::time::Duration;
 
@@ -144,6 +146,51 @@ async fn a_member_without_the_key_is_not_ready_until_it_gets_it() {
     std::fs::copy(&shared, &own).unwrap();
     until_code(without, "/readyz", 200).await;
     assert_eq!(without.get(&path).await.1["data"]["k"], "MQ==");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_joining_server_advises_a_restore_only_once_it_has_caught_up() {
+    const ADVICE: &str = "no other member has the keyring; restore the cluster from a backup";
+    let folder = tempfile::tempdir().unwrap();
+    let (file, hub) = (folder.path().join("key"), MemoryHub::default());
+    new_key(&[&file]);
+    let first = cluster_on(&hub, vec![setup(&file)]).await.remove(0);
+    until_code(&first, "/readyz", 200).await;
+
+    // With an empty file, the only other member answers that it has no keyring.
+    let directory = &first.replica().seams().directory;
+    let keyring = directory.read_file(Keyring::FILE).unwrap().unwrap();
+    directory.write_file(Keyring::FILE, b"").unwrap();
+
+    let invitation = json!({"name": "server-2", "address": "server-2:6443"});
+    let (code, added) = first.json("POST", "/reckon/v1/members", invitation).await;
+    assert_eq!(code, 201, "{added}");
+    let caller = Some(("server-2", SERVERS_GROUP));
+    let (code, answer) = first.post_as(caller, "/reckon/v1/join", json!({})).await;
+    assert_eq!(code, 200, "{answer}");
+    let joining = start(Place {
+        joined: Some(Joined {
+            id: answer["id"].as_u64().unwrap(),
+            cluster: answer["cluster"].as_str().unwrap().to_owned(),
+        }),
+        setup: setup(&file),
+        ..Place::first("server-2", &[], &hub)
+    })
+    .await;
+
+    let (replica, secrets) = (joining.replica(), joining.api.registry().secrets());
+    let fault = || secrets.fault(&replica.view()).unwrap_or_default();
+    until("the first attempt", async || {
+        fault().contains("no other member")
+    })
+    .await;
+    assert!(fault().contains("still catching up"), "{}", fault());
+
+    until("the advice", async || fault().ends_with(ADVICE)).await;
+    assert!(replica.has_caught_up());
+
+    directory.write_file(Keyring::FILE, &keyring).unwrap();
+    until("the keyring", async || fault().is_empty()).await;
 }
 
 #[tokio::test(start_paused = true)]
