@@ -17,7 +17,7 @@ pub(super) fn encrypt(
     entropy: &dyn Entropy,
 ) -> Vec<u8> {
     let mut nonce = [0; NONCE_LEN];
-    entropy.fill(&mut nonce);
+    entropy.fill_secret(&mut nonce);
     let unique = Nonce::assume_unique_for_key(nonce);
     let tag = aead(key)
         .seal_in_place_separate_tag(unique, Aad::from(bound_to), &mut plaintext)

@@ -20,7 +20,7 @@ pub(super) struct SecretKey(pub [u8; 32]);
 impl SecretKey {
     pub fn random(entropy: &dyn Entropy) -> Self {
         let mut key = Self([0; 32]);
-        entropy.fill(&mut key.0);
+        entropy.fill_secret(&mut key.0);
         key
     }
 

@@ -296,6 +296,37 @@ fn a_shred_erases_one_name_from_every_generation_and_from_the_file() {
     assert_eq!(cluster.open(&other).unwrap()["data"]["password"], VALUE);
 }
 
+#[test]
+fn keys_and_nonces_differ_when_the_threads_generator_repeats() {
+    /// As after each restore of one memory snapshot.
+    struct Repeating;
+    impl Entropy for Repeating {
+        fn fill(&self, bytes: &mut [u8]) {
+            bytes.fill(7);
+        }
+
+        fn fill_secret(&self, bytes: &mut [u8]) {
+            SystemEntropy.fill_secret(bytes);
+        }
+    }
+
+    let [first_key, second_key] = [(); 2].map(|()| KeyFile::new_line(&Repeating));
+    assert_ne!(first_key, second_key);
+
+    let keyring = ready(Keyring::generate(1, &wrappers(), &Repeating)).unwrap();
+    let generation = keyring.header().active.generation;
+    let secrets = Secrets::new(Arc::new(Repeating));
+    secrets.set_keyring(keyring);
+    let [first, second] = [(); 2].map(|()| {
+        let mut sealed = secret("a");
+        secrets
+            .seal_in((generation, 0), &key("a"), &mut sealed)
+            .unwrap();
+        sealed
+    });
+    assert_ne!(first[SEALED], second[SEALED]);
+}
+
 /// Every release must open what this one has written.
 #[test]
 fn the_formats_are_pinned() {
