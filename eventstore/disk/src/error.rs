@@ -28,6 +28,12 @@ pub enum StoreError {
     Level(#[from] UnsupportedVersion),
     #[error("log position {}.{} is out of order: position {}.{} is already applied", given.term, given.index, applied.term, applied.index)]
     OutOfOrder { applied: Position, given: Position },
+    #[error("snapshot {name} is at log position {}.{}, expected {}.{}", actual.term, actual.index, expected.term, expected.index)]
+    WrongSnapshot {
+        name: String,
+        actual: Position,
+        expected: Position,
+    },
     /// An earlier write failed or was interrupted, and may or may not be on disk. The store is read-only until it is reopened.
     #[error("the store is read-only because an earlier write failed ({0}); restart the server")]
     Broken(String),
@@ -46,6 +52,7 @@ impl StoreError {
             Self::Entry { .. }
             | Self::Level(_)
             | Self::OutOfOrder { .. }
+            | Self::WrongSnapshot { .. }
             | Self::Broken(_)
             | Self::OverBudget(_)
             | Self::TooMany { .. } => false,

@@ -278,7 +278,7 @@ mod tests {
             Err(MachineError("checkpoints are not supported".to_owned()))
         }
 
-        fn install(&mut self, _: &str) -> Result<(), MachineError> {
+        fn install(&mut self, _: &str, _: Option<Position>) -> Result<(), MachineError> {
             Err(MachineError("snapshots are not supported".to_owned()))
         }
     }

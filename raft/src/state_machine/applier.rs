@@ -270,8 +270,11 @@ impl MachineHandle {
     /// Replaces the state with a copy at the same position. Apply must be paused.
     pub(crate) async fn switch_to_copy(&self, copy: Snapshot) -> io::Result<()> {
         let snapshots = self.snapshots.clone();
-        self.with(move |machine| switch(machine, &copy, &snapshots))
-            .await
+        self.with(move |machine| {
+            let expected = machine.applied()?.position;
+            switch(machine, &copy, expected, &snapshots)
+        })
+        .await
     }
 
     /// Takes a checkpoint and publishes it as the newest snapshot.
@@ -299,10 +302,11 @@ impl MachineHandle {
     }
 }
 
-/// Installs a received database.
+/// Installs a received database, which must be at the position `expected`.
 fn switch(
     machine: &mut dyn Machine,
     to: &Snapshot,
+    expected: Option<Position>,
     snapshots: &Snapshots,
 ) -> Result<(), MachineError> {
     // The state machine owns the database from here on, even if the installation fails, because it may already have switched to it. If it
@@ -310,7 +314,7 @@ fn switch(
     to.disown();
     // Before the switch, so that the old state's damage is never attributed to the new one.
     snapshots.damages().reset();
-    machine.install(to.name())
+    machine.install(to.name(), expected)
 }
 
 /// Records the members that the batch's membership entries remove.
@@ -423,17 +427,10 @@ impl RaftStateMachine<Types> for Applier {
                     snapshots.copy(&snapshot)?
                 };
                 let before = ids(&stored_membership(&machine.applied()?)?);
-                switch(machine, &snapshot, &snapshots)?;
+                switch(machine, &snapshot, expected, &snapshots)?;
                 before
                     .difference(&now)
                     .for_each(|id| log.record_removed(*id));
-                let actual = machine.applied()?.position;
-                if actual != expected {
-                    let name = snapshot.name();
-                    return Err(MachineError(format!(
-                        "snapshot {name} is at position {actual:?}, expected {expected:?}"
-                    )));
-                }
                 clock.store(machine.clock_ms(), Ordering::Release);
                 Ok(())
             })

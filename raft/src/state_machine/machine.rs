@@ -57,7 +57,9 @@ pub trait Machine: Send + 'static {
 
     /// Replaces the state with the verified and synced snapshot `from`, and takes ownership of that database. The switch must be atomic
     /// under a crash, and durable on return. In a rebuild, `from` is at the position that is already applied.
-    fn install(&mut self, from: &str) -> Result<(), MachineError>;
+    ///
+    /// Fails without changing the state unless `from` is at the position `expected`.
+    fn install(&mut self, from: &str, expected: Option<Position>) -> Result<(), MachineError>;
 }
 
 /// What the layer above adds to the exchange between peers. Its methods may read the disk.

@@ -66,13 +66,17 @@ impl TestMachine {
     }
 
     fn position(&self) -> Option<Position> {
-        let bytes = self.disk.get(b"m/position").unwrap()?;
-        let number = |at: usize| u64::from_be_bytes(bytes[at..at + 8].try_into().unwrap());
-        Some(Position {
-            term: number(0),
-            index: number(8),
-        })
+        position_of(&*self.disk)
     }
+}
+
+fn position_of(disk: &dyn Disk) -> Option<Position> {
+    let bytes = disk.get(b"m/position").unwrap()?;
+    let number = |at: usize| u64::from_be_bytes(bytes[at..at + 8].try_into().unwrap());
+    Some(Position {
+        term: number(0),
+        index: number(8),
+    })
 }
 
 impl Machine for TestMachine {
@@ -140,8 +144,12 @@ impl Machine for TestMachine {
         Ok(self.disk.checkpoint(into)?)
     }
 
-    fn install(&mut self, from: &str) -> Result<(), MachineError> {
+    fn install(&mut self, from: &str, expected: Option<Position>) -> Result<(), MachineError> {
         let disk = self.directory.open(from, &DiskOptions::without_wal())?;
+        if position_of(&*disk) != expected {
+            return Err(MachineError(format!("{from} is not at {expected:?}")));
+        }
+
         self.directory.write_file(POINTER, from.as_bytes())?;
         let old = std::mem::replace(&mut self.name, from.to_owned());
         *self.probe.disk.lock().unwrap() = Some(disk.clone());

@@ -211,10 +211,17 @@ impl Machine for StoreMachine {
         Ok(())
     }
 
-    fn install(&mut self, from: &str) -> Result<(), MachineError> {
+    fn install(
+        &mut self,
+        from: &str,
+        expected: Option<raft::Position>,
+    ) -> Result<(), MachineError> {
         let before = self.store.position();
-        // Load the database before updating the pointer, so that an unreadable snapshot changes nothing.
-        let retired = self.store.switch(from).map_err(failed)?;
+        let raft::Position { term, index } = expected.unwrap_or_default();
+        let expected = Position { term, index };
+
+        // Load the database before updating the pointer, so that an unreadable or misplaced snapshot changes nothing.
+        let retired = self.store.switch(from, expected).map_err(failed)?;
         self.directory.write_file(POINTER, from.as_bytes())?;
         from.clone_into(&mut self.database);
         self.retired.push(retired);
@@ -305,6 +312,40 @@ mod tests {
             assert!(error.0.contains(expected), "{error}");
             assert_eq!(store.position().index, 1, "nothing of the group is applied");
         }
+    }
+
+    #[test]
+    fn snapshot_at_another_position_is_refused_before_the_switch() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(folder.path()).unwrap());
+        let open = |name: &str| {
+            let store = Store::open(directory.clone(), name, StoreConfig::default()).unwrap();
+            StoreMachine::new(store, directory.clone(), name.to_owned(), None)
+        };
+        let at = |term, index| raft::Position { term, index };
+        let blank = |index| Committed {
+            position: at(1, index),
+            payload: None,
+            membership: None,
+        };
+
+        let (mut leader, mut follower) = (open("leader"), open(INITIAL_DATABASE));
+        leader.apply(vec![blank(1), blank(2), blank(3)]).unwrap();
+        leader.flush().unwrap();
+        leader.checkpoint("received").unwrap();
+        follower.apply(vec![blank(1)]).unwrap();
+
+        for wrong in [Some(at(1, 2)), Some(at(1, 4)), Some(at(2, 3)), None] {
+            let error = follower.install("received", wrong).unwrap_err();
+            assert!(error.0.contains("is at log position 1.3"), "{error}");
+            assert_eq!(follower.applied().unwrap().position, Some(at(1, 1)));
+            assert_eq!(current_database(&*directory).unwrap(), INITIAL_DATABASE);
+        }
+        follower.apply(vec![blank(2)]).unwrap();
+
+        follower.install("received", Some(at(1, 3))).unwrap();
+        assert_eq!(follower.applied().unwrap().position, Some(at(1, 3)));
+        assert_eq!(current_database(&*directory).unwrap(), "received");
     }
 
     #[test]

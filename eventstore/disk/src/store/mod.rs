@@ -288,10 +288,19 @@ impl Store {
     }
 
     /// Switches to another database, a received snapshot. Reads in progress finish on the old database, watches continue from the
-    /// new one's history, and waiters receive the outcomes that it contains.
-    pub fn switch(&self, name: &str) -> Result<Retired, StoreError> {
+    /// new one's history, and waiters receive the outcomes that it contains. Changes nothing unless the database is at the position
+    /// `expected`.
+    pub fn switch(&self, name: &str, expected: Position) -> Result<Retired, StoreError> {
         let opened = open::open(&*self.0.directory, name, &self.0.config)?;
         let published = opened.published();
+        if published.view.position != expected {
+            return Err(StoreError::WrongSnapshot {
+                name: name.to_owned(),
+                actual: published.view.position,
+                expected,
+            });
+        }
+
         let mut writer = self.writer();
         let applied = self.published().view.position;
         if published.view.position < applied {

@@ -53,7 +53,7 @@ async fn readers_waiters_and_watches_survive_a_switch() {
     tokio::task::yield_now().await;
     let mut reader = Some(store.clone());
 
-    let retired = store.switch("snapshot").unwrap();
+    let retired = store.switch("snapshot", position).unwrap();
     let now = store.view();
     assert_eq!(
         (
@@ -115,13 +115,13 @@ async fn readers_waiters_and_watches_survive_a_switch() {
 fn an_older_database_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
-    fixture.store.checkpoint("older").unwrap();
+    let (position, _) = fixture.store.checkpoint("older").unwrap();
     assert!(
         matches!(fixture.store.checkpoint("older"), Err(StoreError::Disk(_))),
         "the database already exists"
     );
     fixture.commit(change(2));
-    let error = fixture.store.switch("older").err().unwrap();
+    let error = fixture.store.switch("older", position).err().unwrap();
     assert!(matches!(error, StoreError::OutOfOrder { .. }), "{error}");
     fixture.commit(change(3));
     assert_eq!(fixture.store.view().revision, 3);
