@@ -2,11 +2,13 @@
 
 use eventstore_disk::backup::{FileError, LoadError};
 
+use crate::causes;
+
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     #[error("invalid archive URL '{url}': {why}; use file:///DIR or s3://BUCKET/PREFIX")]
     Url { url: String, why: String },
-    #[error("{url}: {error}{}", without_credentials(.error))]
+    #[error("{url}: {}", causes::describe(.error))]
     Store {
         url: String,
         error: object_store::Error,
@@ -28,18 +30,6 @@ pub enum ArchiveError {
         "another process of {server} owns the archive, until it has been silent for {expiry_s} s. That is normal after a crash; if it lasts, stop the copy of this cluster that uses the same URL"
     )]
     Owned { server: String, expiry_s: u64 },
-}
-
-/// Where S3's credentials are missing, object_store asks the cloud's machine that this may be: nobody would guess it from what comes of that.
-fn without_credentials(error: &object_store::Error) -> &'static str {
-    // Wherever AWS_METADATA_ENDPOINT leads.
-    const MACHINES: &str = "/latest/api/token";
-    if error.to_string().contains(MACHINES) {
-        ". No credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION, or AWS_ENDPOINT for a \
-             self-hosted store), or install the AWS CLI and set AWS_PROFILE"
-    } else {
-        ""
-    }
 }
 
 impl ArchiveError {

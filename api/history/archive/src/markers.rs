@@ -95,6 +95,19 @@ impl<'a> Marker<'a> {
         Ok(is_written)
     }
 
+    /// Tests the store's conditional writes with a version that the caller has just written with this record.
+    pub(crate) async fn probe(
+        &self,
+        version: u64,
+        record: &impl Serialize,
+    ) -> Result<(), ArchiveError> {
+        let json = serde_json::to_vec(record).unwrap_or_default();
+        let name = self.file(version).name;
+        self.archive
+            .probe_conditional_writes(&name, json.into())
+            .await
+    }
+
     fn file(&self, version: u64) -> StoredFile {
         StoredFile {
             name: self

@@ -1,7 +1,9 @@
 //! Opens an archive with a timeout, because opening a directory on an unreachable network share can block forever.
 //!
 //! The open runs on a thread of its own, at most one at a time. It is not one of the runtime's blocking threads, because shutdown waits for those.
+//! A directory is opened for each use, which checks that it is still mounted. A bucket's client is kept, with its credentials and connections.
 
+use super::checked::Checked;
 use super::{Archive, ArchiveError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,16 +24,23 @@ type Opened = Result<Archive, ArchiveError>;
 #[derive(Clone)]
 pub struct Opener {
     open: Arc<dyn Fn() -> Opened + Send + Sync>,
-    /// An open that has timed out, and has not returned yet.
-    in_flight: Arc<Mutex<Option<oneshot::Receiver<Opened>>>>,
+    state: Arc<Mutex<State>>,
     may_block: bool,
+}
+
+#[derive(Default)]
+struct State {
+    /// An open that has timed out, and has not returned yet.
+    in_flight: Option<oneshot::Receiver<Opened>>,
+    /// The last archive that was opened, if it is a bucket.
+    bucket: Option<Archive>,
 }
 
 impl Opener {
     pub fn of(open: impl Fn() -> Opened + Send + Sync + 'static) -> Self {
         Self {
             open: Arc::new(open),
-            in_flight: Arc::default(),
+            state: Arc::default(),
             may_block: true,
         }
     }
@@ -104,14 +113,22 @@ impl Opener {
 
     async fn within(&self, limit: Duration) -> Opened {
         let opening = async {
-            let mut in_flight = self.in_flight.lock().await;
-            let answer = match &mut *in_flight {
+            let mut state = self.state.lock().await;
+            if let Some(kept) = state.bucket.as_ref().filter(|it| !it.client.is_retired()) {
+                // Its users share the client, but no listing.
+                return Ok(kept.with_memory(&Checked::default()));
+            }
+
+            let answer = match &mut state.in_flight {
                 Some(answer) => answer,
                 idle => idle.insert(on_a_thread(self.open.clone())?),
             };
             let opened = answer.await;
-            *in_flight = None;
-            opened.unwrap_or_else(|_| Err(failed(&"failed to open the archive")))
+            state.in_flight = None;
+
+            let opened = opened.unwrap_or_else(|_| Err(failed(&"failed to open the archive")));
+            state.bucket = opened.as_ref().ok().filter(|it| it.is_bucket()).cloned();
+            opened
         };
         timeout(limit, opening).await.unwrap_or_else(|_| {
             Err(failed(

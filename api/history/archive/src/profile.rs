@@ -16,12 +16,11 @@ use tokio::time::{Instant, timeout};
 const REUSE: Duration = Duration::from_secs(300);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A server opens its archive again for each pass.
-static CACHED: Mutex<Option<(Instant, Arc<AwsCredential>)>> = Mutex::const_new(None);
-
-/// The path of the CLI.
 #[derive(Debug)]
-pub(super) struct Profile(PathBuf);
+pub(super) struct Profile {
+    cli: PathBuf,
+    cached: Mutex<Option<(Instant, Arc<AwsCredential>)>>,
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -33,11 +32,14 @@ struct Exported {
 
 impl Profile {
     pub fn find() -> Option<Self> {
-        which::which("aws").ok().map(Self)
+        Some(Self {
+            cli: which::which("aws").ok()?,
+            cached: Mutex::default(),
+        })
     }
 
     async fn export(&self) -> Result<Exported, Box<dyn std::error::Error + Send + Sync>> {
-        let mut command = Command::new(&self.0);
+        let mut command = Command::new(&self.cli);
         command
             .args(["configure", "export-credentials", "--format", "process"])
             .kill_on_drop(true);
@@ -55,7 +57,7 @@ impl CredentialProvider for Profile {
     type Credential = AwsCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let mut cached = CACHED.lock().await;
+        let mut cached = self.cached.lock().await;
         if let Some((_, credential)) = cached.as_ref().filter(|(at, _)| at.elapsed() < REUSE) {
             return Ok(credential.clone());
         }

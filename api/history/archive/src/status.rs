@@ -10,6 +10,7 @@ use seams::{Refusal, RefusalCode};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::client_state::ConditionalWrites;
 use super::defects::Gap;
 use super::identity::Identity;
 use super::reports::{MAX_GAPS, Place, Proof, Reports};
@@ -51,6 +52,8 @@ pub struct ArchiveStatus {
     /// This process's id as an owner. It is only in memory, so a copy of the server's disk lacks it.
     pub(super) process: Uuid,
     pub(super) has_owned: bool,
+    /// As of the last claim that could tell.
+    pub(super) conditional_writes: ConditionalWrites,
     pub(super) reports: Reports,
 }
 
@@ -109,6 +112,7 @@ impl ArchiveStatus {
     pub(crate) fn warnings(&self, replica: &Replica) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.branch.as_deref().map(branches::warning));
         warnings.extend(Identity::of(&replica.view()).and_then(|it| it.warning(replica.now())));
+        warnings.extend(self.conditional_writes.warning());
         warnings.extend(self.undeleted_keys.clone());
         if let Some(why) = &self.undeleted_events {
             warnings.push(format!("failed to delete merged files from the archive, so small files pile up and make a recovery slower ({why}). Run 'reckon backup create' regularly with credentials that may delete"));

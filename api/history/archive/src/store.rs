@@ -1,22 +1,23 @@
-//! One URL's object store or directory, with the reads and writes of single files.
+//! One URL's object store or directory, with the reads and deletions of single files.
 
+use crate::causes;
 use crate::checked::Checked;
+use crate::client_state::{ClientState, ConditionalWrites};
 use crate::cloud;
 use crate::error::ArchiveError;
 use crate::files::{StoredFile, file_error};
-use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use eventstore_disk::backup::{Base, BaseHead, FileError, Segment, SegmentHead};
 use futures::StreamExt;
 use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
+use object_store::{ObjectStore, ObjectStoreExt};
+use std::ffi::OsString;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 use url::Url;
 use uuid::Uuid;
 
@@ -26,12 +27,6 @@ const HEAD_BYTES: u64 = 4 << 10;
 const BASE_HEAD_BYTES: u64 = 64 << 10;
 /// Files that are read at once, ahead of where they are needed: a request takes long and a file is short.
 pub(crate) const READS: usize = 8;
-
-/// Attempts of a write that the store answers with a conflict, and the pause after each.
-const PUT_ATTEMPTS: usize = 5;
-const PUT_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
-    .with_min_delay(Duration::from_millis(50))
-    .with_max_times(PUT_ATTEMPTS);
 
 pub(crate) const MAIN_BRANCH: &str = "main";
 pub(crate) const BRANCHES: &str = "branches";
@@ -47,6 +42,7 @@ pub struct Archive {
     pub(crate) checked: Checked,
     /// The same store, if it can limit the length of a listing.
     pub(crate) pages: Option<cloud::Pages>,
+    pub(crate) client: Arc<ClientState>,
     /// That of a `file://` URL.
     directory: Option<PathBuf>,
 }
@@ -74,6 +70,14 @@ impl Archive {
     /// To read from. Credentials and endpoints of object stores come from the environment, as their own tools take them: `AWS_ACCESS_KEY_ID`,
     /// `AWS_ENDPOINT`, `GOOGLE_SERVICE_ACCOUNT`, `AZURE_STORAGE_ACCOUNT_NAME` and so on.
     pub fn open(url: &str) -> Result<Self, ArchiveError> {
+        Self::open_with(url, Vec::from_iter(std::env::vars_os()))
+    }
+
+    /// The same with these variables in place of the process's.
+    pub fn open_with(
+        url: &str,
+        environment: Vec<(OsString, OsString)>,
+    ) -> Result<Self, ArchiveError> {
         let no_url = |why: String| ArchiveError::Url {
             url: url.to_owned(),
             why,
@@ -98,10 +102,11 @@ impl Archive {
                 })
             }
             "s3" | "gs" | "az" => {
-                let bucket = cloud::open(&parsed, std::env::vars_os()).map_err(failed)?;
+                let bucket = cloud::open(&parsed, environment.into_iter()).map_err(failed)?;
                 Ok(Self {
                     prefix: bucket.prefix,
                     pages: Some(bucket.pages),
+                    client: ClientState::new(ConditionalWrites::Unknown),
                     ..Self::in_store(url, bucket.store)
                 })
             }
@@ -109,6 +114,7 @@ impl Archive {
         }
     }
 
+    /// The store must enforce `PutMode::Create`, as a directory and memory do.
     pub fn in_store(url: &str, store: Arc<dyn ObjectStore>) -> Self {
         Self {
             url: url.to_owned(),
@@ -116,6 +122,7 @@ impl Archive {
             prefix: Path::default(),
             checked: Checked::default(),
             pages: None,
+            client: ClientState::new(ConditionalWrites::Enforced),
             directory: None,
         }
     }
@@ -164,8 +171,23 @@ impl Archive {
         self.checked.note_damage(error)
     }
 
+    pub(crate) fn is_bucket(&self) -> bool {
+        self.pages.is_some()
+    }
+
+    /// Converts a request's error, and retires the client if a new one might succeed.
     pub(crate) fn failed(&self) -> impl Fn(object_store::Error) -> ArchiveError + '_ {
-        |error| ArchiveError::Store {
+        |error| {
+            if causes::needs_new_client(&error) {
+                self.client.retire();
+            }
+            self.error(error)
+        }
+    }
+
+    /// For a request that valid credentials may lack the right to make. The client stays in use.
+    pub(crate) fn error(&self, error: object_store::Error) -> ArchiveError {
+        ArchiveError::Store {
             url: self.url.clone(),
             error,
         }
@@ -238,33 +260,8 @@ impl Archive {
         .map_err(file_error(file))
     }
 
-    /// Writes a file that is not there yet; false: it is.
-    pub async fn put_new(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
-        self.make_private(name).await?;
-
-        for pause in PUT_BACKOFF.build() {
-            let options = PutOptions::from(PutMode::Create);
-            match self.store.put_opts(name, content.clone(), options).await {
-                Ok(_) => return Ok(true),
-                Err(object_store::Error::AlreadyExists { .. }) => {}
-                Err(object_store::Error::NotImplemented { .. }) => {
-                    return self.put_if_absent(name, content).await;
-                }
-                Err(error) => return Err(self.failed()(error)),
-            }
-            // object_store gives the same error for S3's 409 ConditionalRequestConflict, after which there may be no file.
-            match self.stored(name.clone()).await {
-                Err(error) if error.is_not_found() => tokio::time::sleep(pause).await,
-                found => return found.map(|_| false),
-            }
-        }
-        Err(ArchiveError::Refused(format!(
-            "failed to write {name}: the store reported a conflict {PUT_ATTEMPTS} times, and does not have the file; try again"
-        )))
-    }
-
     /// In a directory, makes the folder of the cluster that `name` belongs to private. The directory itself may have other uses.
-    async fn make_private(&self, name: &Path) -> Result<(), ArchiveError> {
+    pub(crate) async fn make_private(&self, name: &Path) -> Result<(), ArchiveError> {
         let (Some(directory), Some((cluster, _))) =
             (&self.directory, name.as_ref().split_once('/'))
         else {
@@ -284,17 +281,6 @@ impl Archive {
         })
     }
 
-    /// With `AWS_CONDITIONAL_PUT=disabled`. Another writer may come between the two requests.
-    async fn put_if_absent(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
-        match self.stored(name.clone()).await {
-            Err(error) if error.is_not_found() => {
-                self.store.put(name, content).await.map_err(self.failed())?;
-                Ok(true)
-            }
-            found => found.map(|_| false),
-        }
-    }
-
     /// Files that are gone already are no error.
     pub async fn remove(
         &self,
@@ -307,7 +293,7 @@ impl Archive {
         while let Some(one) = removed.next().await {
             match one {
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(self.failed()(error)),
+                Err(error) => return Err(self.error(error)),
             }
         }
         Ok(())

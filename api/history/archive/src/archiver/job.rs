@@ -9,6 +9,7 @@ use super::context::Context;
 use super::owner::Ownership;
 use super::repair;
 use crate::checked::Checked;
+use crate::client_state::ConditionalWrites;
 use crate::expire::Plan;
 use crate::inventory::{self, Extent, Listed};
 use crate::merge::{Merger, Step};
@@ -61,7 +62,7 @@ impl Job {
         let Context {
             replica, shared, ..
         } = &self.context;
-        // Opened for each action, because a write would create a directory again whose disk is no longer mounted.
+        // A directory is opened for each action, because a write would create it again if its disk is no longer mounted.
         let root = self.context.opener.archive().await?;
         let archive = root.on_branch(self.branch.as_deref());
         let remembering = archive.with_memory(&self.memory);
@@ -70,6 +71,10 @@ impl Job {
         Ok(match action {
             Action::Claim => {
                 let result = self.ownership.claim(&root, replica, shared).await;
+                let found = root.client.conditional_writes();
+                if found != ConditionalWrites::Unknown {
+                    update(shared, |it| it.conditional_writes = found);
+                }
                 Outcome::Claimed(self.ownership, result)
             }
             Action::CheckKeys => {

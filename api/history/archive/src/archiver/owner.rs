@@ -98,6 +98,11 @@ impl Ownership {
             began,
             unlisted: 0,
         });
+
+        // Until a probe succeeds, no write relies on the condition.
+        if let Err(error) = marker.probe(version + 1, &own).await {
+            tracing::warn!(%error, "failed to test the archive's conditional writes; retrying");
+        }
         Ok(())
     }
 

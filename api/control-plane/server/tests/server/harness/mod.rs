@@ -8,6 +8,7 @@ pub mod entry;
 pub mod kms;
 #[path = "../../../../../../raft/tests/cluster/paused.rs"]
 mod paused;
+pub mod s3;
 pub mod small_disk;
 pub mod webhook;
 

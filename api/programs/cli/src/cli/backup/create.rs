@@ -113,6 +113,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }
     };
     warn(&written);
+    if let Some(warning) = archive.conditional_writes_warning() {
+        output::eprint_line(&format!("warning: {warning}"));
+    }
     if let Err(error) = merged {
         output::eprint_line(&format!(
             "warning: the backup succeeded, but its small files could not be merged: {error}"

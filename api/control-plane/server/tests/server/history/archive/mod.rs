@@ -2,6 +2,7 @@
 
 mod ancestors;
 mod archiver;
+mod buckets;
 mod chains;
 mod expire;
 mod files;
