@@ -61,6 +61,11 @@ impl Prover {
         }
     }
 
+    /// The opener may have replaced a client whose credentials were refused. What has been read stays known.
+    pub fn use_client_of(&mut self, archive: &Archive) {
+        self.archive = archive.with_memory(&self.archive.checked);
+    }
+
     /// Reads the files that follow the proof. False if that needs a listing.
     pub async fn extend(&mut self, context: &Context, archived: u64) -> Result<bool, ArchiveError> {
         let cluster = context.replica.view().cluster;

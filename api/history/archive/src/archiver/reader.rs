@@ -166,7 +166,10 @@ impl Reader {
     ) -> bool {
         match outcome {
             Ok(Outcome::Identified(place, archive)) => {
-                self.prover = self.prover.take().or(archive.as_ref().map(Prover::new));
+                if let Some(archive) = &archive {
+                    let prover = self.prover.get_or_insert_with(|| Prover::new(archive));
+                    prover.use_client_of(archive);
+                }
                 self.place = place;
                 return matches!(self.place, Place::Same | Place::Unknown);
             }
