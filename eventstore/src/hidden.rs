@@ -65,6 +65,8 @@ hidden! {
     Lineage = "~lineage": End, Drop, Omit;
     FormerNodes = "~former-nodes": End, Drop, Omit;
     NodeHandovers = "~node-handovers": End, Drop, Omit;
+    // What the servers' flags have recorded. It follows the object ClusterSettings, which has rules of its own.
+    ClusterSettings = "~cluster-settings": End, Drop, Omit;
     // Each recovery begins its own.
     Handover = "~handover": Nowhere, Drop, Omit;
     // A manifest that was applied after the moment is not applied again, which would undo the recovery.

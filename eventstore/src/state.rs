@@ -44,6 +44,8 @@ pub const VERSION_HANDOVER: u32 = 9;
 pub const VERSION_KEY_CUSTODY: u32 = 11;
 /// From this level on, Nodes report the routes that overlap the cluster's address ranges.
 pub const VERSION_RANGE_CONFLICTS: u32 = 11;
+/// From this level on, the log holds the cluster's settings.
+pub const VERSION_CLUSTER_SETTINGS: u32 = 11;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

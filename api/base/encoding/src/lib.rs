@@ -10,5 +10,6 @@ pub mod pattern;
 pub mod scan;
 pub mod uri;
 pub mod weight;
+pub mod whole_duration;
 pub mod wildcard;
 pub mod yaml;

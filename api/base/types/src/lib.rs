@@ -6,6 +6,7 @@ pub mod access;
 pub mod audit;
 pub mod build;
 pub mod certificates;
+pub mod cluster_settings;
 pub mod conditions;
 pub mod cron;
 pub mod csi;

@@ -17,6 +17,14 @@ impl User {
     /// The key in `extra` that identifies the certificate or token.
     pub const CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
 
+    /// The group that no authorizer is asked about.
+    pub const MASTERS: &str = "system:masters";
+
+    /// Whether the credential itself is of `system:masters`. Any cluster administrator can impersonate that group.
+    pub fn is_master_by_credential(&self) -> bool {
+        self.is_in(Self::MASTERS) && self.impersonator.is_none()
+    }
+
     /// The id of the certificate or token that authenticated the user, if it has one.
     pub fn credential_id(&self) -> Option<&str> {
         let ids = self.extra.get(Self::CREDENTIAL_ID)?;

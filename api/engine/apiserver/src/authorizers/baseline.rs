@@ -4,7 +4,6 @@ use admission::rbac::Policy;
 use types::access::{Access, User};
 
 pub(super) const AUTHENTICATED: &str = "system:authenticated";
-const MASTERS: &str = "system:masters";
 const MONITORING: &str = "system:monitoring";
 
 const PUBLIC_PATHS: &[&str] = &["/healthz", "/livez", "/readyz", "/version"];
@@ -23,7 +22,7 @@ const SELF_REVIEWS: &[(&str, &str)] = &[
 const MARKER_ROLE: &str = "system:public-info-viewer";
 
 pub(crate) fn is_master(user: &User) -> bool {
-    user.is_in(MASTERS)
+    user.is_in(User::MASTERS)
 }
 
 /// No authorizer is asked about these, so a broken webhook or policy cannot stop health checks, joins, or its own repair.
@@ -76,7 +75,7 @@ mod tests {
         let (anonymous, known) = ("system:unauthenticated", AUTHENTICATED);
         // group, verb, path or resource, allowed before and after the default roles are written
         for (group, verb, target, before, after) in [
-            (MASTERS, "delete", "nodes", true, true),
+            (User::MASTERS, "delete", "nodes", true, true),
             (anonymous, "get", "/readyz/ping", true, true),
             (anonymous, "get", "/versions", false, false),
             (anonymous, "post", "/reckon/v1/join", true, true),

@@ -8,6 +8,7 @@ use kinds::kind::{Checked, Kind};
 use serde::Deserialize;
 use serde_json::Value;
 use std::sync::LazyLock;
+use types::cluster_settings;
 use types::error::StatusError;
 use types::json::items;
 use types::selector::{LabelSelector, SelectorError};
@@ -52,6 +53,18 @@ struct Target<'a> {
     subresource: &'a str,
     operation: Operation,
     name: Option<&'a str>,
+}
+
+impl Target<'_> {
+    /// The cluster's settings are as powerful as a server's host, so nobody who can write a webhook or a policy may read or steer them.
+    fn is_exempt(self) -> bool {
+        let (group, plural) = (self.kind.group.as_str(), self.kind.plural.as_str());
+        let is_their_definition = self.name == Some(cluster_settings::DEFINITION_NAME)
+            && self.kind.resource() == types::definition::DEFINITIONS;
+        group == EXEMPT_GROUP
+            || (group, plural) == (cluster_settings::GROUP, cluster_settings::PLURAL)
+            || is_their_definition
+    }
 }
 
 impl Criteria {
@@ -113,7 +126,7 @@ impl Criteria {
 
     fn included(&self, target: Target) -> Option<Kind> {
         match &self.rules {
-            _ if target.kind.group == EXEMPT_GROUP => None,
+            _ if target.is_exempt() => None,
             Some(rules) => self.find(rules, target),
             None => Some(target.kind.clone()),
         }

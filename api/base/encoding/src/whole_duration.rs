@@ -1,6 +1,6 @@
-//! Durations as Go writes them (`1h30m`, `1.5h`, `250ms`), with days, weeks and years added.
+//! Durations in whole seconds or milliseconds, for flags and settings: as Go writes them (`1h30m`, `1.5h`, `250ms`), with days, weeks and years added.
 
-use encoding::duration::{self, Error, MILLISECOND, SECOND, Units};
+use crate::duration::{self, Error, MILLISECOND, SECOND, Units};
 
 /// Whole seconds. A number without a unit is seconds.
 pub fn seconds(text: &str) -> Result<u64, String> {
