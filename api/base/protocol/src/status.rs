@@ -69,6 +69,9 @@ pub struct Status {
     /// Whether the cluster can be recovered from that archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// The number of built-in volumes that have data, which no backup of Reckon's holds. Absent before 0.7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volumes_without_backup: Option<usize>,
     /// The background check of its stored data.
     pub scrub: ScrubStatus,
     /// Its CAs, its own certificate, and those of the 100 connected nodes that expire first.

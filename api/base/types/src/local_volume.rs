@@ -108,6 +108,11 @@ impl LocalVolume {
             is_kept: is_reclaimable && metadata["annotations"][KEPT_UNTIL_ANNOTATION].is_string(),
         })
     }
+
+    /// Whether its directory exists and is not being deleted, as far as its agent has reported.
+    pub fn has_data(&self) -> bool {
+        self.state == State::Present
+    }
 }
 
 /// The `spec.csi` of a volume.

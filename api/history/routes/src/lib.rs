@@ -1,6 +1,7 @@
 //! Serves the packages of `api/history` under `/reckon/v1/`, with the routes for a server's status, the clock and the retention.
 
 mod clock;
+mod local_volumes;
 pub mod retention;
 mod routes;
 mod scrub_status;

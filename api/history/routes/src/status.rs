@@ -94,6 +94,7 @@ pub(crate) fn serve(
         secrets: State::of(&view).summary(),
         archive,
         recovery: recovery.map(Recoverability::status),
+        volumes_without_backup: Some(crate::local_volumes::count(&view)),
         scrub: crate::scrub_status::of(replica),
         certificates,
         mirror,

@@ -97,6 +97,9 @@ pub struct Notes {
     /// The managers of Argo CD and Flux that would move the cluster forward again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub managers: Vec<ManagerNote>,
+    /// The number of built-in volumes that have data, which the backup does not hold. Absent without any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volumes_without_backup: Option<usize>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -275,6 +278,7 @@ impl<'a> Plan<'a> {
             self.edit(&object.key, |value| timers::restart(&object.key, value))?;
         }
         volume_data::protect(&mut self)?;
+        volume_data::count(&mut self);
         // A watch must see the removal of an object whose name goes to another uid.
         let removed = self.end.objects().filter(|last| {
             let planned = self.objects.get(&last.key);

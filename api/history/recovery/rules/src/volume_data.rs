@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::error::StatusError;
 use types::json::{take_from, text};
+use types::local_volume::LocalVolume;
 use uuid::Uuid;
 
 /// Owner references can form a cycle.
@@ -35,6 +36,14 @@ pub(super) fn protect(plan: &mut Plan) -> Result<(), StatusError> {
         }
     }
     Ok(())
+}
+
+/// It follows `protect`, which adds the newer volumes and withdraws deletions.
+pub(super) fn count(plan: &mut Plan) {
+    let volumes = plan.list(VOLUMES).into_iter();
+    let local = volumes.filter_map(|it| LocalVolume::read(&it.to_value()));
+    let count = local.filter(LocalVolume::has_data).count();
+    plan.notes.volumes_without_backup = (count > 0).then_some(count);
 }
 
 /// A volume that got its claim after the moment stays reserved for that claim.

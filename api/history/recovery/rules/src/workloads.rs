@@ -8,7 +8,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use types::error::StatusError;
 use types::json::take_from;
-use types::local_volume::{LocalVolume, State};
+use types::local_volume::LocalVolume;
 
 /// A returning agent must not find these dependents of its former Node. The garbage collector removes all other dependents.
 const OF_NODES: [&str; 3] = [
@@ -49,7 +49,7 @@ pub(super) fn remove(plan: &mut Plan) -> Result<(), StatusError> {
 fn note_local_volumes(plan: &mut Plan) {
     for volume in plan.list(VOLUMES) {
         let value = volume.to_value();
-        let Some(local) = LocalVolume::read(&value).filter(|it| it.state == State::Present) else {
+        let Some(local) = LocalVolume::read(&value).filter(LocalVolume::has_data) else {
             continue;
         };
 

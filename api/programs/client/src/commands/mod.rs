@@ -49,6 +49,7 @@ pub mod upgrade;
 pub mod usage;
 pub mod verify;
 pub mod version;
+pub mod volume_note;
 pub mod why;
 
 /// A message of the API, written as JSON.

@@ -263,6 +263,10 @@ fn text(summary: &Summary) -> String {
         let line = |it: &RecoveryWarning| format!("{}: {}", it.server, it.message);
         shown.extend(recovery.warnings.iter().map(line));
     }
+    let statuses = summary.members.iter().filter_map(Report::status);
+    if let Some(volumes) = super::volume_note::note(statuses) {
+        note(&volumes);
+    }
     for member in &summary.members {
         match member {
             Report::Failed(failure) => note(&failure.error),

@@ -7,6 +7,7 @@ mod pod_cidrs;
 mod resume;
 mod unreadable_secrets;
 mod unsupported;
+mod volume_count;
 
 use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, deny, on, unreachable, when};
 use crate::harness::{Server, deep_managed_fields, server};

@@ -1,5 +1,6 @@
 //! Describes a new cluster to the operator.
 
+use client::commands::volume_note;
 use client::output::escape;
 use eventstore::MAX_SUPPORTED_VERSION;
 use recovery::new_cluster::handover::warnings::some_of;
@@ -60,6 +61,7 @@ pub fn exceptions(notes: &Notes) -> String {
         "These removed pods keep their whole grace period, and their successors wait for them";
     let on_nfs = "New pods that write to the same NFS server wait for these removed pods";
     let local = "Warning: the data of these built-in volumes is lost, unless their nodes return with their disks";
+    let without_backup = notes.volumes_without_backup.and_then(volume_note::text);
 
     [
         line(&unreadable, &notes.unreadable),
@@ -75,6 +77,7 @@ pub fn exceptions(notes: &Notes) -> String {
         list(not_rolling, &notes.not_rolling, usize::MAX),
         list(slow, &notes.slow_to_stop, usize::MAX),
         list(on_nfs, &notes.nfs_writers, usize::MAX),
+        without_backup.map_or_default(|it| format!("\n{it}")),
         list(local, &notes.on_lost_nodes, usize::MAX),
         awaited(&notes.awaited_nodes),
         managers(notes),

@@ -357,6 +357,7 @@ async fn no_volume_data_is_deleted() {
         told["retainedVolumes"],
         json!(["free", "later", local, "terminating"])
     );
+    assert_eq!(told["volumesWithoutBackup"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
