@@ -127,7 +127,8 @@ fn of_lead(
         lead.finding,
         Finding::Remains | Finding::Exposed | Finding::Copied
     ) || !caveats::repeaters(scene, lead).is_empty()
-        || caveats::erased_data(candidate);
+        || caveats::erased_data(candidate)
+        || caveats::deleted_dead_node(candidate);
     if is_futile || deletes_a_need(path, lead) {
         return None;
     }

@@ -22,7 +22,7 @@ use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::verdict::{self, Sandboxes};
 use crate::walk::{Hop, Walk, Walker};
-use crate::{advice, before_recording, graph, managed_objects, surroundings};
+use crate::{advice, before_recording, graph, managed_objects, node_disks, surroundings};
 
 const MAX_CAUSES: usize = 3;
 const MAX_LISTED: usize = 5;
@@ -184,7 +184,8 @@ impl Case {
             advice::add_to_lead(scene, &self.path, lead, rank < MAX_CAUSES, sandboxes);
         }
         let root = &self.path[self.path.len() - 1];
-        self.diagnosis.repair = advice::of_root(scene, root);
+        self.diagnosis.repair =
+            node_disks::missing_data(scene, &self.path).or_else(|| advice::of_root(scene, root));
         if self.diagnosis.causes.is_empty()
             && !self.leads.iter().any(Lead::is_confirmed)
             && let Some((culprit, dry_run)) = before_recording::last_rollout(scene, root)

@@ -7,7 +7,7 @@ use crate::graph::{Relation, facts};
 use crate::health::pods;
 use crate::object::Decoded;
 use crate::rank::Lead;
-use crate::resources::{CONFIG_MAPS, SECRETS, STATEFUL_SETS, VOLUMES, has_pod_spec};
+use crate::resources::{CONFIG_MAPS, NODES, SECRETS, STATEFUL_SETS, VOLUMES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::walk::Hop;
@@ -46,6 +46,14 @@ pub fn of(scene: Scene, hop: &Hop, lead: &Lead) -> Vec<String> {
     if erased_data(candidate) {
         caveats.push("the volume's policy was Delete, so its data is probably gone, and no undo brings that back".to_owned());
     }
+    if deleted_dead_node(candidate) {
+        caveats.push("the node was already not ready, and an undo brings back neither its machine nor its disk".to_owned());
+    } else if deleted_node(candidate) {
+        caveats.push(
+            "an undo brings back only the Node object, so it helps only if the machine still runs"
+                .to_owned(),
+        );
+    }
     if candidate.change == ChangeType::Updated && inverse::has_conflict(scene, &candidate.objects) {
         caveats.push(
             "a field that it set has changed again, so its undo stops at a conflict".to_owned(),
@@ -62,6 +70,17 @@ pub fn erased_data(candidate: &Candidate) -> bool {
             volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
                 && volume["status"]["phase"] != "Bound"
         })
+}
+
+fn deleted_node(candidate: &Candidate) -> bool {
+    candidate.key().resource == NODES && candidate.change == ChangeType::Deleted
+}
+
+/// Whether the change deleted a Node that was not ready. A machine that returns registers its Node again by itself.
+pub fn deleted_dead_node(candidate: &Candidate) -> bool {
+    let before = candidate.objects.before.as_ref();
+    deleted_node(candidate)
+        && before.is_some_and(|it| status::holds(&it.to_value()["status"], "Ready").is_none())
 }
 
 /// The workloads that still run under the account which made the change. A manager's own fields say whether it repeats one.

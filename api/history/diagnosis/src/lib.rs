@@ -22,6 +22,7 @@ mod impact;
 mod inverse;
 mod managed;
 mod managed_objects;
+mod node_disks;
 mod object;
 mod onset;
 mod outsiders;

@@ -14,7 +14,7 @@ use crate::health::{Defect, Fault, Source, defects};
 use crate::object::{Decoded, containers, template};
 use crate::rank::{Finding, Lead, has_word};
 use crate::records::{Replacement, Sandbox};
-use crate::resources::{JOBS, has_pod_spec};
+use crate::resources::{JOBS, NODES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::walk::Hop;
@@ -113,8 +113,9 @@ impl Trials<'_> {
         } else if lead.hop == 0
             || candidate.event.last != candidate.version.event.last
             || self.path[lead.hop].is_inferred
+            || candidate.key().resource == NODES
         {
-            // The inverse of a cascade has more objects than a path shows.
+            // The inverse of a cascade has more objects than a path shows, and no sandbox knows whether a node's machine runs.
             return (candidate.change == ChangeType::Deleted
                 && self.path[lead.hop].is_deleted()
                 && lead.hop + 1 == self.path.len())

@@ -12,7 +12,7 @@ use crate::onset::Onset;
 use crate::resources::{CLAIMS, NODES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages};
-use crate::state;
+use crate::{node_disks, state};
 
 /// The objects that one walk visits.
 pub const MAX_OBJECTS: usize = 300;
@@ -137,6 +137,9 @@ fn examine(scene: Scene, object: &Decoded) -> Option<(Fault, Onset)> {
         let onset = Onset::of(scene, object, &fault);
         return Some((fault, onset));
     }
+    if let Some(found) = node_disks::claim_fault(scene, object) {
+        return Some(found);
+    }
     defects::of(scene, object, Stage::ALL)
         .into_iter()
         .find_map(|defect| {
@@ -243,6 +246,7 @@ impl<'a> Walker<'a> {
                 .as_ref()
                 .is_some_and(|it| it.source == Source::Status);
             let is_enough = next.is_down()
+                || node_disks::keeps_pod_off(from, &next)
                 || (!is_inferred
                     && !from.is_down()
                     && is_reported

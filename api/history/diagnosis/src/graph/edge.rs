@@ -15,6 +15,7 @@ pub enum Relation {
     Scales,
     RunsOn,
     CouldRunOn,
+    StoredOn,
     Calls,
     ServedBy,
     OperatedBy,
@@ -51,6 +52,7 @@ impl Relation {
             Self::Scales => "scales",
             Self::RunsOn => "runs on",
             Self::CouldRunOn => "could run on",
+            Self::StoredOn => "has its data on",
             Self::Calls => "has the address of",
             Self::ServedBy => "is served by",
             Self::OperatedBy => "is operated by",
@@ -149,7 +151,7 @@ impl Edge {
     pub fn spread(&self, stages: Stages) -> Spread {
         use Relation as R;
         match self.relation {
-            R::Selects | R::RunsOn | R::Manages => Spread::Certain,
+            R::Selects | R::RunsOn | R::StoredOn | R::Manages => Spread::Certain,
             R::Calls | R::OperatedBy | R::Owns | R::CouldRunOn | R::Scales => Spread::Inferred,
             R::OwnedBy
             | R::SelectedBy

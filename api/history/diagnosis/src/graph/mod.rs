@@ -7,6 +7,7 @@ pub mod facts;
 pub mod governors;
 mod references;
 pub mod selectors;
+pub mod volumes;
 
 pub use edge::{Edge, Need, Relation, Spread};
 pub use references::account_of;
@@ -19,7 +20,7 @@ use types::references::DEVICE_CLASSES;
 
 use crate::object::Decoded;
 use crate::resources::{
-    AUTOSCALERS, BUDGETS, CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS, SERVICE_ACCOUNTS, SERVICES,
+    AUTOSCALERS, BUDGETS, CLAIMS, CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS, SERVICE_ACCOUNTS, SERVICES,
     STORAGE_CLASSES, VOLUMES, WEBHOOKS, has_pod_spec,
 };
 use crate::scene::Scene;
@@ -96,6 +97,7 @@ const INFLUENCES: &[Row] = &[
         Stage::ALL,
         governors::policy,
     ),
+    (Of(&[CLAIMS]), Stage::ALL, volumes::node),
     (Of(&[STORAGE_CLASSES, VOLUMES]), Stage::ALL, facts::driver),
     (Custom, &[Status], references::owned),
     (Custom, &[Status], facts::operator),

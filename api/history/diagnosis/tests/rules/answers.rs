@@ -60,6 +60,11 @@ fn step(step: &PathStep) -> String {
 }
 
 fn change(link: &Link) -> String {
+    // The loss of a node is an event without an object.
+    if link.key.is_none() {
+        return "no change".to_owned();
+    }
+
     let fields = link.diff.iter().flatten().map(|it| format!(" {}", it.path));
     let manager = link.managed.iter().map(|it| format!(" [{}]", it.text));
     format!(

@@ -69,3 +69,8 @@ fn candidates() {
 fn health() {
     check("health");
 }
+
+#[test]
+fn volumes() {
+    check("volumes");
+}
