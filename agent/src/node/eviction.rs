@@ -1,8 +1,9 @@
 //! Evicts pods when the node runs low on memory, disk space, inodes or PIDs, and sets the pressure conditions.
 //!
 //! `monitor` says which thresholds are due. Under disk pressure `garbage` first frees what no pod uses, and released volumes go next.
-//! Then `rank` chooses one pod, and the next is chosen only after that one's resources are free.
+//! Then `rank` chooses one pod, and the next is chosen only after that one's resources are free. `consumers` names what fills the disk.
 
+mod consumers;
 mod measure;
 mod monitor;
 mod rank;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::node::garbage::Reclaimer;
@@ -45,6 +47,8 @@ pub struct Manager {
     monitor: Monitor,
     /// For a separate disk of the built-in volumes. It sets no condition, because evicting a pod frees nothing there.
     volume_monitor: Monitor,
+    /// The disk signal whose threshold is met, for `consumers`.
+    met_disk_signal: watch::Sender<Option<Signal>>,
     soft_grace_s: u32,
     pause: Option<Pause>,
     /// Pods that were evicted with the shortest grace period. If one does not stop, evicting it again would not help.
@@ -88,6 +92,7 @@ impl Manager {
             reclaimer,
             monitor: Monitor::new(config),
             volume_monitor: Monitor::new(config),
+            met_disk_signal: watch::Sender::default(),
             soft_grace_s: config.max_pod_grace_s.max(HARD_GRACE_S),
             pause: None,
             killed: BTreeSet::new(),
@@ -100,7 +105,18 @@ impl Manager {
     }
 
     /// Runs until the task is dropped.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let consumers = self.report_consumers();
+        tokio::join!(consumers, self.check_forever());
+    }
+
+    /// It runs beside the checks, because a walk through large volumes must not delay an eviction.
+    fn report_consumers(&self) -> impl Future<Output = ()> + use<> {
+        let met = self.met_disk_signal.subscribe();
+        consumers::report(self.context.clone(), self.disks.clone(), met)
+    }
+
+    async fn check_forever(mut self) {
         loop {
             sleep(CHECK_INTERVAL).await;
             let levels = measure::levels(&self.context, &self.disks);
@@ -111,6 +127,8 @@ impl Manager {
     fn observe(&mut self, levels: &Levels) -> Option<Breach> {
         let (pressures, breach) = self.monitor.update(levels, Instant::now());
         self.publish(pressures);
+        self.met_disk_signal
+            .send_replace(self.monitor.met_disk_signal());
         breach
     }
 
@@ -127,6 +145,10 @@ impl Manager {
             let reason = changed.event_reason(holds);
             let message = format!("Node {} status is now: {reason}", self.node_name);
             self.context.node_event("Normal", &reason, message);
+        }
+        if before.contains(&Pressure::Disk) && !pressures.contains(&Pressure::Disk) {
+            let consumers = &self.context.facts.resources.disk_consumers;
+            consumers.send_replace(String::new());
         }
         if pressures != before {
             published.send_replace(pressures);

@@ -110,10 +110,11 @@ impl Machine {
         capacity["pods"] = json!(self.pods.to_string());
         allocatable["pods"] = capacity["pods"].clone();
         let pressures = self.resources.pressures.borrow().clone();
+        let disk_consumers = self.resources.disk_consumers.borrow().clone();
         let mut status = json!({
             "capacity": capacity,
             "allocatable": allocatable,
-            "conditions": conditions(&pressures, health, now, before),
+            "conditions": conditions(&pressures, &disk_consumers, health, now, before),
             "addresses": [
                 {"type": "InternalIP", "address": self.ip},
                 {"type": "Hostname", "address": self.name},
@@ -149,6 +150,7 @@ impl Machine {
 
 fn conditions(
     pressures: &Pressures,
+    disk_consumers: &str,
     health: &Health,
     now: Timestamp,
     before: &Value,
@@ -159,7 +161,14 @@ fn conditions(
     };
     let ready = Condition::new("Ready", status_of(health.is_ok()), reason, message);
     let extra = json!({"lastHeartbeatTime": rfc3339(now)});
-    let pressure = Pressure::ALL.map(|one| one.condition(pressures.contains(&one)));
+    let pressure = Pressure::ALL.map(|one| {
+        let holds = pressures.contains(&one);
+        let mut condition = one.condition(holds);
+        if holds && one == Pressure::Disk && !disk_consumers.is_empty() {
+            condition.message = format!("{}; {disk_consumers}", condition.message);
+        }
+        condition
+    });
     let all = pressure.into_iter().chain([ready]);
     all.map(|one| one.after(before, &extra, rfc3339(now)))
         .collect()
@@ -237,6 +246,22 @@ pub(crate) fn kubelet_version() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_disk_pressure_names_what_fills_the_disk() {
+        let both = Pressures::from([Pressure::Memory, Pressure::Disk]);
+        for (pressures, consumers, expected) in [
+            (&both, "largest", "kubelet has disk pressure; largest"),
+            (&both, "", "kubelet has disk pressure"),
+            (&Pressures::new(), "largest", "kubelet has no disk pressure"),
+        ] {
+            let now = Timestamp::UNIX_EPOCH;
+            let all = conditions(pressures, consumers, &Ok(()), now, &Value::Null);
+
+            assert_eq!(all[1]["message"], expected);
+            assert!(!all[0].to_string().contains("largest"), "{}", all[0]);
+        }
+    }
 
     #[test]
     fn a_node_describes_its_machine() {

@@ -36,6 +36,8 @@ pub struct NodeResources {
     pub cgroups: Arc<Cgroups>,
     /// Set by `eviction`.
     pub pressures: watch::Sender<Pressures>,
+    /// What fills the disk, for people. `eviction` sets it under disk pressure.
+    pub disk_consumers: watch::Sender<String>,
     totals: Arc<Totals>,
 }
 
@@ -92,6 +94,7 @@ impl NodeResources {
             }),
             cgroups: Arc::new(Cgroups::open(hierarchy, cgroup_root, driver)),
             pressures: watch::Sender::default(),
+            disk_consumers: watch::Sender::default(),
         })
     }
 

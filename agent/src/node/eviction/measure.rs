@@ -1,7 +1,7 @@
 //! Reads the eviction signals, and each pod's use of the resource that is short.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +37,15 @@ impl Disks {
             separate: node_id != image_id,
             node,
             image,
+        }
+    }
+
+    /// A directory on the file system that a disk signal is about.
+    pub(super) fn directory(&self, signal: Signal) -> &Path {
+        if is_image_signal(signal) {
+            &self.image
+        } else {
+            &self.node
         }
     }
 

@@ -89,6 +89,13 @@ impl Monitor {
         let pressures = self.last_met.keys().copied().collect();
         (pressures, breaches.into_iter().min_by_key(Breach::urgency))
     }
+
+    /// The first disk signal whose threshold the last update found met, also within its grace period.
+    pub fn met_disk_signal(&self) -> Option<Signal> {
+        let met = self.thresholds.iter().filter(|it| it.met_since.is_some());
+        let signals = met.map(|it| it.threshold.signal);
+        signals.filter(|it| it.pressure() == Pressure::Disk).min()
+    }
 }
 
 #[cfg(test)]

@@ -211,3 +211,37 @@ async fn the_oldest_kept_volumes_go_before_a_pod_unless_no_server_answers() {
     assert_eq!(bench.status("p")["reason"], "Evicted");
     assert_eq!(std::fs::read_dir(&volumes.root).unwrap().count(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn what_fills_the_disk_is_named_while_the_condition_holds() {
+    const ID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
+    let bench = Bench::new();
+    bench.run_pod("p", 0, 2 << 10).await;
+    let volume = bench.context.local_volumes.root.join(ID);
+    std::fs::create_dir_all(&volume).unwrap();
+    std::fs::write(volume.join("file"), vec![1; 3 << 20]).unwrap();
+    let mut manager = bench.manager(&EvictionConfig {
+        soft: parse_thresholds("nodefs.available<10%").unwrap(),
+        soft_grace: [(Signal::NodeFs, Duration::from_secs(100))].into(),
+        transition_period: Duration::from_secs(90),
+        ..EvictionConfig::default()
+    });
+    tokio::spawn(manager.report_consumers());
+    let resources = &bench.context.facts.resources;
+    let text = || resources.disk_consumers.borrow().clone();
+
+    hold(&mut manager, Signal::NodeFs, 500, 3).await;
+    assert_eq!(text(), "");
+
+    hold(&mut manager, Signal::NodeFs, 99, 3).await;
+    let largest = format!("volume pvc-{ID} 3.0 MiB, pod d/p 2.0 MiB");
+    assert!(text().contains(&largest), "{}", text());
+
+    // The condition outlasts the shortage, and still names its cause.
+    std::fs::remove_dir_all(&volume).unwrap();
+    hold(&mut manager, Signal::NodeFs, 500, 80).await;
+    assert!(text().contains(&largest), "{}", text());
+
+    hold(&mut manager, Signal::NodeFs, 500, 20).await;
+    assert_eq!(text(), "");
+}

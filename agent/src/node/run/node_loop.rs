@@ -143,6 +143,7 @@ impl NodeLoop {
         let (context, runtime) = (self.context.clone(), self.context.runtime.clone());
         let list_images = |delay| Box::pin(images::report::list_after(delay, runtime.clone()));
         let mut pressures = self.context.facts.resources.pressures.subscribe();
+        let mut disk_consumers = self.context.facts.resources.disk_consumers.subscribe();
         let mut listing = list_images(Duration::ZERO);
         loop {
             context.outbox.set_needs_snapshot(self.saved.has_failed());
@@ -160,6 +161,7 @@ impl NodeLoop {
                 }
                 () = context.plugins.changed() => self.report(),
                 Ok(()) = pressures.changed() => self.report(),
+                Ok(()) = disk_consumers.changed() => self.report(),
                 Ok(()) = ports_in_use.changed() => self.report(),
                 listed = &mut listing => {
                     listing = list_images(NODE_STATUS_INTERVAL);

@@ -39,6 +39,12 @@ fn full_disk_pressure_deletes_the_oldest_kept_volume_and_evicts_no_pod() {
         std::thread::sleep(Duration::from_secs(6));
         assert!(!older.1.exists() && newer.1.join("file").exists());
         assert_eq!(shell(&cluster, "running", "ls /data"), "file\n");
+        // A separate disk of volumes sets no condition.
+        if mount_point == "agent-1" {
+            let why = said_by(&cluster.reckon(&["why", "node/agent-1"]));
+            assert!(why.contains("(claim default/running) "), "{why}");
+            assert!(why.contains(&format!("volume {}", newer.0)), "{why}");
+        }
         cluster.stop();
         assert!(newer.1.exists(), "the agent unmounted {mount_point}");
     }
