@@ -1,7 +1,8 @@
-//! A restore or an undo loses no row of a real PostgreSQL, which runs in the namespace `db`.
+//! A restore or an undo loses no row of a real PostgreSQL, which runs in the namespace `db`. `restic_page` restores one from a copy.
 
 mod helm_release;
 mod patroni;
+mod restic_page;
 
 use std::process::Command;
 
