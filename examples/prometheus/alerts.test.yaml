@@ -197,6 +197,23 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 1m, exp_samples: []}
   - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="ReckonAuditEventsLost"}', value: 1}]}
+- name: one flag overrides the cluster's settings, and another only during a rolling restart
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_settings_override{job="reckon",instance="a",flag="audit-policy-file"}', values: 1x40}
+  - {series: 'reckon_settings_override{job="reckon",instance="b",flag="node-grace"}', values: 1x10 stale}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 14m, exp_samples: []}
+  - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="ReckonSettingsOverride"}', value: 1}]}
+  alert_rule_test:
+  - eval_time: 15m
+    alertname: ReckonSettingsOverride
+    exp_alerts:
+    - exp_labels: {job: reckon, instance: a, flag: audit-policy-file, severity: warning}
+      exp_annotations:
+        summary: The flag --audit-policy-file of a differs from the cluster's settings.
+        description: Run `reckon status` for the command that ends the difference.
 - name: a server is damaged and fenced
   interval: 1m
   input_series:

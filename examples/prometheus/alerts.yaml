@@ -114,6 +114,13 @@ groups:
     annotations:
       summary: "{{ $labels.instance }} loses audit events."
       description: Its audit backend fails or is too slow.
+  - alert: ReckonSettingsOverride
+    expr: reckon_settings_override == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The flag --{{ $labels.flag }} of {{ $labels.instance }} differs from the cluster's settings.
+      description: Run `reckon status` for the command that ends the difference.
 
 - name: reckon-storage
   rules:
