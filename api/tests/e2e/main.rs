@@ -20,6 +20,7 @@ mod can_stop;
 mod clients;
 mod clock;
 mod cloud_provider;
+mod cluster_settings;
 mod compatibility;
 mod conformance;
 mod console;

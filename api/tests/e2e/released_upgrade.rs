@@ -21,12 +21,12 @@ const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
 /// The releases whose running clusters can be upgraded.
 #[derive(Clone, Copy)]
-enum Release {
+pub enum Release {
     V0_6,
 }
 
 impl Release {
-    fn program(self) -> Option<String> {
+    pub fn program(self) -> Option<String> {
         let number = self.name()[..3].replace('.', "_");
         prerequisites::build("released", &format!("RECKON_RELEASED_{number}"))
     }
@@ -39,7 +39,7 @@ impl Release {
     }
 
     /// The highest format level that it reads.
-    fn level(self) -> u64 {
+    pub fn level(self) -> u64 {
         match self {
             Self::V0_6 => 10,
         }
