@@ -184,9 +184,10 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
         ]
         .concat(),
     );
-    for flag in ["--tls-san=api.example.com", "--audit-policy-file="] {
+    // The servers inherit these.
+    for flag in ["--archive", "--audit-"] {
         assert!(
-            restored["servers"][0]["command"].to_string().contains(flag),
+            !restored["servers"].to_string().contains(flag),
             "{restored}"
         );
     }
@@ -203,6 +204,10 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
     let _servers = start_servers(&restored, &data_dir);
     // From here on, with the old kubeconfig.
     (1..=3).for_each(|server| cluster.wait_until_serving(server));
+    let named = "--tls-server-name=api.example.com";
+    let settings = cluster.kubectl_json(&["get", "clustersettings", "cluster", named]);
+    let rules = &settings["spec"]["auditPolicy"]["rules"];
+    assert_eq!(*rules, json!([{"level": "None"}]), "{settings}");
 
     wait_until_stopped(&later);
     assert_refused(

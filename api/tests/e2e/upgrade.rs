@@ -161,9 +161,9 @@ fn stop(cluster: &Cluster, number: u16) -> Vec<String> {
 fn without_max_level(command: &[String]) -> Vec<String> {
     let at = command
         .iter()
-        .position(|word| word == "--max-level")
+        .position(|word| word.starts_with("--max-level="))
         .unwrap();
-    [&command[..at], &command[at + 2..]].concat()
+    [&command[..at], &command[at + 1..]].concat()
 }
 
 struct Server {

@@ -65,6 +65,11 @@ class Server:
             self.process.send_signal(number)
             self.process.wait()
 
+    def set_access_history(self, *, is_off: bool) -> None:
+        """From the next start on."""
+        patch = json.dumps({"spec": {"noAccessHistory": is_off}})
+        self.admin.run(f"kubectl patch clustersettings cluster --type merge -p '{patch}'")
+
     def user(self, name: str, *groups: str) -> Api:
         self.admin.run(f"reckon kubeconfig --user {name} {' '.join(f'--group {it}' for it in groups)} >{name}.conf")
         return Api(Path(f"{name}.conf").resolve())

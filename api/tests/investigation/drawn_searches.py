@@ -219,13 +219,15 @@ class History:
             self.tokens = [self.token() for _ in range(2)]
 
     def restart(self, sort: str) -> None:
+        if sort == "toggle":
+            self.server.set_access_history(is_off=not self.is_off)
         self.server.stop(signal.SIGKILL if sort == "kill" else signal.SIGTERM)
         was_off = self.is_off
         began = self.started
         self.started = now()
         self.is_off = was_off != (sort == "toggle")
         time.sleep(1)
-        self.server.start(*["--no-access-history"] * self.is_off)
+        self.server.start()
         if was_off or sort == "kill":
             self.record.holes.append(Hole(ACCESSES, began, now()))
 

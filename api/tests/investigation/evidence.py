@@ -44,6 +44,10 @@ def a_time_without_recording_is_named(own: Server) -> None:
     own.start("--no-access-history")
     own.admin.run("kubectl create secret generic db --from-literal password=sample; kubectl get secret db -o yaml")
     shows(own.admin, "reckon history secret/db --verb read", "Not seen, because recording was turned off: accesses through one from")
+    # Without the flag the server inherits the setting, and an edit can then change it.
+    own.stop()
+    own.start()
+    own.set_access_history(is_off=False)
     own.stop()
     own.start()
     shows(own.admin, "reckon history secret/db --verb read", "turned off.*turned on again.*Not seen, because recording was turned off")

@@ -22,15 +22,19 @@ API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
 RECORDED = DATA.with_name("6ac9190b.answers.jsonl")
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS: set[str] = set()
+NEW_FIELDS = {"settings", "volumesWithoutBackup"}
 # The session's setting was the release's default, so only now is it among the flags for a new server.
 NEW_FLAG = "--manual-upgrade=false"
+# Once this object exists, a new server inherits the values of these flags, so no answer lists them.
+SETTINGS = "/apis/reckon.dev/v1/clustersettings/cluster"
+INHERITED_FLAGS = ("--archive=", "--node-grace=", "--election-timeout=")
 # The routes that the last release lacks, and those that only a mirror serves.
 UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any) -> Iterator[str]:
-    if path.endswith(".body.flags") and isinstance(new, list):
+    if path.endswith(".body.flags") and isinstance(old, list) and isinstance(new, list):
+        old = [flag for flag in old if not flag.startswith(INHERITED_FLAGS)]
         new = [flag for flag in new if flag != NEW_FLAG]
 
     if isinstance(old, dict) and isinstance(new, dict):
@@ -62,6 +66,8 @@ def main() -> None:
             archive.extractall(folder)
         with Session(arguments.program, Path(folder)) as session:
             session.start()
+            if not arguments.record:
+                session.wait(f"GET {SETTINGS}", bool)
             scenario_0_6.run(session)
             answers = session.answers()
     if arguments.record:

@@ -68,7 +68,8 @@ fn full_old_servers_stay_out_also_while_the_recovered_server_reboots() {
         if flags == ARCHIVE {
             lab.sh("sleep 20");
             // They cannot read its marker.
-            lab.flags.clear();
+            lab.prelude =
+                "case $HOSTNAME in s2 | s3) mount -t tmpfs tmpfs archive ;; esac".to_owned();
         } else if flags == virtual_ip {
             wait::until("the virtual IP", 30, || {
                 holds_virtual_ip(&lab, machine)

@@ -66,9 +66,8 @@ fn servers_join_with_one_command_and_outlive_the_first() {
     }
     site.wait_for_voters(2, 2);
     let created = site.admin_json(2, "token create server");
-    // The reserve comes from the environment of `.ci/isolated`.
-    let flags = ["--disk-reserve=104857600", "--cluster-cidr=10.60.0.0/16"];
-    assert_eq!(created["flags"], json!(flags));
+    // The reserve comes from the environment. The pod range is inherited, so it is not printed.
+    assert_eq!(created["flags"], json!(["--disk-reserve=100Mi"]));
     let later = created["token"].as_str().unwrap();
     let through = format!("{},{}", site.url(1), site.url(3));
     let fourth = site.server(
@@ -76,7 +75,13 @@ fn servers_join_with_one_command_and_outlive_the_first() {
         &format!("--join {through} --token {later} --node-grace 9"),
     );
     site.wait_for_voters(4, 3);
-    fourth.wait_for_line(&["flags differ", "--node-grace=9"]);
+    fourth.wait_for_line(&[
+        "inheriting from ClusterSettings",
+        "--cluster-cidr=10.60.0.0/16",
+    ]);
+    let status = site.admin(4, "status");
+    let warning = "server-4 overrides the cluster's settings: --node-grace is 9s";
+    assert!(status.contains(warning), "{status}");
 
     first.start_again();
     site.wait_for_voters(1, 4);
