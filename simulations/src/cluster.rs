@@ -15,7 +15,7 @@ use nodes::Hub;
 use replica::Tamper;
 use replica::config::{DiskReserve, HistoryRetention};
 use seams::Seams;
-use security::config::SecurityConfig;
+use security::config::EncryptionConfig;
 use server::Config;
 use server::config::{Joined, Member, Snapshots};
 use server::server::{Parts, RunError};
@@ -202,7 +202,7 @@ impl SimCluster {
             },
             incarnations,
             retention: HistoryRetention::default(),
-            election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
+            election_timeout_ms: raft::Timings::default().election_timeout_ms(),
             max_walk: None,
             archive: None,
             archive_policy: archive::Policy::default(),
@@ -478,10 +478,26 @@ impl SimCluster {
                 .sum::<u64>()
     }
 
+    fn settings(&self) -> server::config::SettingsSource {
+        let mut arguments = vec![
+            format!("--node-grace={}", self.node_grace_s),
+            format!("--election-timeout={}", self.election_timeout_ms),
+            "--default-not-ready-toleration-seconds=5".to_owned(),
+        ];
+        if let Some(archive) = &self.archive {
+            arguments.push(format!("--archive={}", archive.url));
+            let retention_s = self.archive_policy.retention_s;
+            arguments.extend(retention_s.map(|it| format!("--archive-retention={it}s")));
+        }
+        server::config::SettingsSource::of_arguments(arguments)
+    }
+
     fn config(&self, server: &SimServer) -> Config {
         let SimServer { name, joined, .. } = server;
-        let mut security = SecurityConfig::default();
-        security.encryption.key_file = Some(KeyFile::Text(SECRETS_KEY.to_owned()));
+        let encryption = EncryptionConfig {
+            key_file: Some(KeyFile::Text(SECRETS_KEY.to_owned())),
+            kms_endpoint: None,
+        };
         Config {
             name: name.clone(),
             data_dir: name.into(),
@@ -504,21 +520,15 @@ impl SimCluster {
             ca: "ca".into(),
             cert: "cert".into(),
             key: "key".into(),
-            node_grace_s: self.node_grace_s,
-            default_not_ready_toleration_s: 5,
-            service_cidr: Config::SERVICE_CIDR.to_owned(),
-            cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
+            adds_names: false,
+            settings: self.settings(),
             pod_facing_ip: None,
-            load_balancer: true,
-            default_storage_class: true,
             retention: self.retention,
             snapshots: SNAPSHOTS,
-            archive: self.archive.as_ref().map(|it| it.url.clone()),
             archive_policy: self.archive_policy,
             queue: replica::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             max_supported_version: server.max_supported_version,
-            election_timeout_ms: self.election_timeout_ms,
             max_outcomes: MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
             max_walk: self.max_walk,
@@ -526,13 +536,14 @@ impl SimCluster {
             manual_upgrade: false,
             packs_history: true,
             manifests_dir: None,
-            virtual_ip: None,
+            virtual_ip_interface: None,
             recovery: None,
             mirror: None,
             archive_store: self.archive.clone(),
             ignore_other_cluster: false,
             no_controllers: false,
-            security,
+            encryption,
+            console: None,
         }
     }
 }

@@ -18,6 +18,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("eventstore-disk", "eventstore seams"),
     ("types", "encoding"),
     ("protocol", "encoding eventstore"),
+    ("settings", "encoding eventstore types"),
     ("checkpoint", "eventstore protocol"),
     ("schema", "encoding types"),
     ("cel", "encoding schema types"),
@@ -76,7 +77,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "recovery",
-        "admission apiserver archive audit eventstore eventstore-disk outbound private-files raft raft-storage reconcilers recovery-rules replica seams types",
+        "admission apiserver archive audit eventstore eventstore-disk outbound private-files raft raft-storage reconcilers recovery-rules replica seams settings types",
     ),
     (
         "history",
@@ -84,7 +85,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound private-files protocol raft-grpc reconcilers replica seams tasks text-file types",
+        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound private-files protocol raft-grpc reconcilers replica seams settings tasks text-file types",
     ),
     (
         "nodes",
@@ -92,7 +93,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security shares tasks text-file types why",
+        "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security settings shares tasks text-file types why",
     ),
     ("fakes", "seams"),
     ("seed-runner", "fakes seams"),
@@ -122,7 +123,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver archive atomic-file audit checkpoint client encoding eventstore eventstore-disk nodes outbound private-files protocol recovery replay replica restore seams security server simulations tasks text-file types web",
+        "adoption agent apiserver archive atomic-file audit checkpoint client encoding eventstore eventstore-disk nodes outbound private-files protocol recovery replay replica restore seams security server settings simulations tasks text-file types web",
     ),
 ];
 

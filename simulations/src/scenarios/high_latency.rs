@@ -3,13 +3,12 @@
 use super::{CONFIG_MAPS, Harness, cluster, done, run_scenario};
 use http::Method;
 use serde_json::json;
-use server::Config;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 #[test]
 fn writes_reads_and_elections_work_with_high_latency() {
-    let (usual, longest) = Config::ELECTION_TIMEOUTS_MS.into_inner();
+    let (usual, longest) = raft::Timings::ELECTION_TIMEOUTS_MS.into_inner();
     for (round_trip_ms, election_timeout_ms) in [
         (40, usual),
         (100, usual),

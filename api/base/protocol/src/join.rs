@@ -146,9 +146,12 @@ pub struct JoinedServer {
     /// With a token: the key file of the Secrets. Null if the answering server has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secrets_key: Option<Option<String>>,
-    /// The answering server's cluster-wide flags.
+    /// The answering server's flags that a joining server does not inherit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flags: Option<Vec<String>>,
+    /// The cluster's settings, which the server follows until it has received the log. Absent below format level 11.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings: Option<serde_json::Value>,
 }
 
 /// A node's credentials.

@@ -42,7 +42,7 @@ pub(crate) fn token_issuer(text: &str) -> Result<String, String> {
     any(text)
 }
 
-/// A subject alternative name.
+/// An IP address or a DNS name, which may start with `*.`, in the form that a certificate holds it.
 pub fn certificate_name(text: &str) -> Result<String, String> {
     if let Ok(ip) = text.parse::<IpAddr>() {
         return Ok(ip.to_string());
@@ -69,4 +69,23 @@ pub(crate) fn virtual_ip(text: &str) -> Result<String, String> {
         return Err(format!("clients cannot connect to {ip}"));
     }
     Ok(ip.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificate_names() {
+        for (text, expected) in [
+            ("LB.example.com.", Some("lb.example.com")),
+            ("*.example.com", Some("*.example.com")),
+            ("FD00:0::1", Some("fd00::1")),
+            ("lb:6443", None),
+            ("https://lb", None),
+            ("", None),
+        ] {
+            assert_eq!(certificate_name(text).ok().as_deref(), expected, "{text}");
+        }
+    }
 }

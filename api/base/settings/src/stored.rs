@@ -3,7 +3,7 @@
 //! Only a server writes the record, so an object without it counts for nothing: anybody could have created that under an earlier release.
 //! A field that differs from the record has been edited, and an undo of the edit makes it follow the flags again.
 
-use crate::setting::Setting;
+use crate::setting::{Section, Setting};
 use crate::table;
 use crate::values::Settings;
 use eventstore::{Hidden, Key, Object, View};
@@ -18,6 +18,9 @@ pub struct Stored {
     pub revision: u64,
     pub spec: Settings,
     pub recorded: Settings,
+    /// The cluster is a recovery drill. Its lineage says so, which the caller of [`Self::of`] reads.
+    #[serde(default)]
+    pub is_drill: bool,
 }
 
 impl Stored {
@@ -49,12 +52,26 @@ impl Stored {
             revision: object.revision().max(record.revision()),
             spec: spec(object),
             recorded: spec(record),
+            is_drill: false,
         }
+    }
+
+    /// The contents of [`Self::FILE`].
+    pub fn to_file(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(self).expect("settings have only string keys")
     }
 
     /// Whether this store has yet to reach these settings.
     pub fn is_ahead_of(&self, view: &View) -> bool {
         view.revision < self.revision && (view.level == 0 || view.cluster == self.cluster)
+    }
+
+    /// What a server takes from it. A drill leaves out what it would share with the cluster in use.
+    pub fn inherited(&self) -> Settings {
+        let is_shared = |it: &Setting| {
+            matches!(it.section, Section::Archive | Section::Audit) || *it == table::VIRTUAL_IP
+        };
+        self.spec.only(|it| !self.is_drill || !is_shared(it))
     }
 
     pub fn is_edited(&self, setting: &Setting) -> bool {

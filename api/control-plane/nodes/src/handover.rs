@@ -94,7 +94,7 @@ impl Hub {
 
     /// The first write sets the deadline.
     async fn record_handover(&self) -> bool {
-        let deadline_ms = self.replica().now().ms() + self.0.grace.as_millis() as i64;
+        let deadline_ms = self.replica().now().ms() + self.grace().as_millis() as i64;
         let plan = |view: &View| {
             let before = Handover::read(view);
             let mut after = before.clone().unwrap_or(Handover {

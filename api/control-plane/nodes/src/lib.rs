@@ -73,8 +73,8 @@ struct Inner {
     service_accounts: OnceLock<Arc<ServiceAccounts>>,
     reviewer: OnceLock<access::Reviewer>,
     /// The simulation has none.
-    kubelets: OnceLock<Arc<Kubelets>>,
-    grace: Duration,
+    kubelets: watch::Sender<Option<Arc<Kubelets>>>,
+    grace_ms: AtomicU64,
     ranges: AddressRanges,
     usage_period_ms: AtomicU32,
     sessions: Mutex<BTreeMap<String, Session>>,
@@ -109,8 +109,8 @@ impl Hub {
             registry,
             service_accounts: OnceLock::new(),
             reviewer: OnceLock::new(),
-            kubelets: OnceLock::new(),
-            grace,
+            kubelets: watch::Sender::new(None),
+            grace_ms: AtomicU64::new(grace.as_millis() as u64),
             ranges,
             usage_period_ms: AtomicU32::new(usage::DEFAULT_PERIOD_MS),
             sessions: Mutex::default(),
@@ -150,14 +150,28 @@ impl Hub {
         self.0.service_accounts.get_or_init(|| accounts);
     }
 
-    /// Only the first call has an effect.
-    pub fn set_kubelets(&self, kubelets: Kubelets) {
-        self.0.kubelets.get_or_init(|| Arc::new(kubelets));
+    /// None: no kubelet is called.
+    pub fn set_kubelets(&self, kubelets: Option<Kubelets>) {
+        self.0.kubelets.send_replace(kubelets.map(Arc::new));
+    }
+
+    fn kubelets(&self) -> Option<Arc<Kubelets>> {
+        self.0.kubelets.borrow().clone()
+    }
+
+    pub fn set_grace(&self, grace: Duration) {
+        self.0
+            .grace_ms
+            .store(grace.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    fn grace(&self) -> Duration {
+        Duration::from_millis(self.0.grace_ms.load(Ordering::Relaxed))
     }
 
     /// None for a node that has an agent.
     fn kubelet(&self, node: &str) -> Option<kubelets::Kubelet> {
-        self.0.kubelets.get()?.find(&self.replica().view(), node)
+        self.kubelets()?.find(&self.replica().view(), node)
     }
 
     pub fn downgrade(&self) -> WeakHub {

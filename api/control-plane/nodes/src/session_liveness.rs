@@ -205,7 +205,7 @@ impl Hub {
             .liveness
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .lost(status.term, Instant::now(), self.0.grace, &open);
+            .lost(status.term, Instant::now(), self.grace(), &open);
         let mut proposals = Vec::new();
         for (node, epoch) in lost {
             tracing::warn!(

@@ -74,10 +74,9 @@ impl Hub {
         let asked = holders
             .iter()
             .map(|peer| self.usage_of_peer(peer, query, deadline));
-        let of_kubelets = self
-            .0
-            .kubelets
-            .get()
+        let kubelets = self.kubelets();
+        let of_kubelets = kubelets
+            .as_ref()
             .map(|it| it.usage(query, self.usage_period(), deadline));
         let (remote, of_kubelets) = futures::join!(
             join_all(asked),

@@ -1,13 +1,13 @@
 //! Reads `--admission-control-config-file`, an AdmissionConfiguration. PodSecurity and the two webhook plugins have settings here.
 
-use crate::config::SecurityConfig;
 pub use crate::remote::{Credentials, WebhookUsers};
-use admission::plugins::{Chain, PodSecurityConfig};
-use encoding::yaml;
+use admission::plugins::PodSecurityConfig;
 use serde::Deserialize;
 use serde_json::Value;
+use settings::Settings;
+use settings::table::ADMISSION_CONFIG;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const API_VERSIONS: [&str; 2] = ["apiserver.config.k8s.io/v1", "apiserver.k8s.io/v1alpha1"];
 const KIND: &str = "AdmissionConfiguration";
@@ -36,7 +36,7 @@ struct Document {
 #[serde(default, deny_unknown_fields)]
 struct Plugin {
     name: String,
-    /// Relative to the file that names it. `configuration` wins over it.
+    /// Only a flag's file may have it: `documents` replaces it by the contents.
     path: Option<PathBuf>,
     configuration: Value,
 }
@@ -49,100 +49,105 @@ struct WebhookDocument {
     kube_config_file: PathBuf,
 }
 
+/// The configuration, before any file that it names is read.
 #[derive(Default)]
-pub struct Settings {
-    pod_security: PodSecurityConfig,
+pub(crate) struct Configuration {
+    pub pod_security: PodSecurityConfig,
+    mutating_webhooks: Option<Kubeconfig>,
+    validating_webhooks: Option<Kubeconfig>,
+}
+
+struct Kubeconfig {
+    /// Of its plugin.
+    index: usize,
+    path: PathBuf,
+}
+
+#[derive(Default)]
+pub struct WebhookCredentials {
     pub mutating_webhooks: WebhookUsers,
     pub validating_webhooks: WebhookUsers,
 }
 
-/// The built-in plugins.
-pub fn plugins(config: &SecurityConfig, toleration_s: i64) -> Result<Chain, String> {
-    Ok(Chain::configured(
-        toleration_s,
-        Settings::read(config)?.pod_security,
-    ))
-}
+impl Configuration {
+    /// An error names the flag and the field.
+    pub fn of(settings: &Settings) -> Result<Self, String> {
+        let document = settings.get(&ADMISSION_CONFIG);
+        let parsed = document.map_or_else(|| Ok(Self::default()), Self::parse);
+        parsed.map_err(|why| format!("--{}: {why}", ADMISSION_CONFIG.flag))
+    }
 
-impl Settings {
-    /// An error names the file and the field.
-    pub fn read(config: &SecurityConfig) -> Result<Self, String> {
-        let Some(file) = &config.admission_control_file else {
-            return Ok(Self::default());
+    pub fn read_credentials(&self) -> Result<WebhookCredentials, String> {
+        let read = |kubeconfig: &Option<Kubeconfig>| {
+            let Some(Kubeconfig { index, path }) = kubeconfig else {
+                return Ok(WebhookUsers::default());
+            };
+            WebhookUsers::read(path).map_err(|why| {
+                let (flag, path) = (ADMISSION_CONFIG.flag, path.display());
+                format!("--{flag}: plugins[{index}].configuration: kubeConfigFile: {path}: {why}")
+            })
         };
-        settings(file).map_err(|error| {
-            format!(
-                "--admission-control-config-file {}: {error}",
-                file.display()
-            )
+        Ok(WebhookCredentials {
+            mutating_webhooks: read(&self.mutating_webhooks)?,
+            validating_webhooks: read(&self.validating_webhooks)?,
         })
     }
 
-    fn configure(&mut self, plugin: &str, value: Value) -> Result<(), String> {
-        match plugin {
-            "PodSecurity" => self.pod_security = PodSecurityConfig::read(value)?,
-            "MutatingAdmissionWebhook" => self.mutating_webhooks = webhook_users(&value)?,
-            _ => self.validating_webhooks = webhook_users(&value)?,
+    fn parse(document: &Value) -> Result<Self, String> {
+        let document = Document::deserialize(document).map_err(|error| error.to_string())?;
+        if document.kind != KIND || !API_VERSIONS.contains(&document.api_version.as_str()) {
+            let [api_version, _] = API_VERSIONS;
+            return Err(format!("expected apiVersion {api_version} and kind {KIND}"));
+        }
+
+        let (mut parsed, mut seen) = (Self::default(), BTreeSet::new());
+        for (index, plugin) in document.plugins.into_iter().enumerate() {
+            let added = if seen.insert(plugin.name.clone()) {
+                parsed.add(index, plugin)
+            } else {
+                Err(format!("name: {} is listed twice", plugin.name))
+            };
+            added.map_err(|error| format!("plugins[{index}].{error}"))?;
+        }
+        Ok(parsed)
+    }
+
+    fn add(&mut self, index: usize, plugin: Plugin) -> Result<(), String> {
+        let (name, value) = (plugin.name.as_str(), plugin.configuration);
+        if !PLUGINS.contains(&name) {
+            let plugins = PLUGINS.join(", ");
+            return Err(format!(
+                "name: only {plugins} can be configured, not {name:?}"
+            ));
+        }
+        if plugin.path.is_some() {
+            return Err("path: put the file's contents under 'configuration'".to_owned());
+        }
+        if value.is_null() {
+            return Ok(());
+        }
+
+        let invalid = |why: String| format!("configuration: {why}");
+        match name {
+            "PodSecurity" => self.pod_security = PodSecurityConfig::read(value).map_err(invalid)?,
+            "MutatingAdmissionWebhook" => {
+                self.mutating_webhooks = kubeconfig(index, &value).map_err(invalid)?;
+            }
+            _ => self.validating_webhooks = kubeconfig(index, &value).map_err(invalid)?,
         }
         Ok(())
     }
 }
 
-fn webhook_users(value: &Value) -> Result<WebhookUsers, String> {
+fn kubeconfig(index: usize, value: &Value) -> Result<Option<Kubeconfig>, String> {
     let document = WebhookDocument::deserialize(value).map_err(|error| error.to_string())?;
     if !WEBHOOK_TYPES.contains(&(&document.api_version, &document.kind)) {
         let [(api_version, kind), _] = WEBHOOK_TYPES;
         return Err(format!("expected apiVersion {api_version} and kind {kind}"));
     }
-    match &document.kube_config_file {
-        path if path.as_os_str().is_empty() => Ok(WebhookUsers::default()),
+    match document.kube_config_file {
+        path if path.as_os_str().is_empty() => Ok(None),
         path if path.is_relative() => Err("kubeConfigFile: must be an absolute path".to_owned()),
-        path => WebhookUsers::read(path)
-            .map_err(|why| format!("kubeConfigFile: {}: {why}", path.display())),
-    }
-}
-
-fn settings(file: &Path) -> Result<Settings, String> {
-    let document = Document::deserialize(&read(file)?).map_err(|error| error.to_string())?;
-    if document.kind != KIND || !API_VERSIONS.contains(&document.api_version.as_str()) {
-        let [api_version, _] = API_VERSIONS;
-        return Err(format!("expected apiVersion {api_version} and kind {KIND}"));
-    }
-    let (mut settings, mut seen) = (Settings::default(), BTreeSet::new());
-    for (
-        index,
-        Plugin {
-            name,
-            path,
-            configuration,
-        },
-    ) in document.plugins.into_iter().enumerate()
-    {
-        let result = match path {
-            _ if !PLUGINS.contains(&name.as_str()) => Err(format!(
-                "name: only {} can be configured, not {name:?}",
-                PLUGINS.join(", ")
-            )),
-            _ if !seen.insert(name.clone()) => Err(format!("name: {name} is listed twice")),
-            Some(path) if configuration.is_null() => {
-                let path = file.parent().unwrap_or(file).join(path);
-                let result = read(&path).and_then(|value| settings.configure(&name, value));
-                result.map_err(|error| format!("path: {}: {error}", path.display()))
-            }
-            None if configuration.is_null() => Ok(()),
-            _ => settings
-                .configure(&name, configuration)
-                .map_err(|error| format!("configuration: {error}")),
-        };
-        result.map_err(|error| format!("plugins[{index}].{error}"))?;
-    }
-    Ok(settings)
-}
-
-fn read(file: &Path) -> Result<Value, String> {
-    let text = std::fs::read(file).map_err(|error| error.to_string())?;
-    match yaml::parse(&text)? {
-        (document, repeated) if repeated.is_empty() => Ok(document),
-        (_, repeated) => Err(yaml::strict_error(&repeated)),
+        path => Ok(Some(Kubeconfig { index, path })),
     }
 }

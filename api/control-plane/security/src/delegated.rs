@@ -1,16 +1,13 @@
 //! A mirror's authentication and authorization. The recorded RBAC grants nothing, because it may be stale, and lacks a cloud's own grants.
 
-use crate::authentication::oidc::Oidc;
 use crate::authentication::token_webhook::TokenWebhook;
-use crate::config::SecurityConfig;
 use apiserver::Security;
 use apiserver::authentication_settings::AuthenticationSettings;
 use apiserver::authorizers::webhook::{ReviewClient, Settings, Webhook};
-use apiserver::authorizers::{Authorizer, Authorizers, Chain};
+use apiserver::authorizers::{Authorizer, Chain};
 use apiserver::request::limits::SOURCE_ADMISSION_PATH;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::AbortHandle;
 use types::access::{Access, Decision, User};
 
 pub const ANONYMOUS: &str = "system:anonymous";
@@ -34,11 +31,8 @@ pub struct Delegation {
     pub takes_admissions: bool,
 }
 
-pub fn security(
-    delegation: Delegation,
-    config: &SecurityConfig,
-    background: &mut Vec<AbortHandle>,
-) -> Result<Security, String> {
+/// Without the OIDC issuers, which follow the settings.
+pub(crate) fn security(delegation: Delegation) -> Security {
     let (mut security, mut authorizer) = (Security::default(), Authorizer::AlwaysDeny);
     security.authentication = Arc::new(AuthenticationSettings {
         anonymous_paths: Vec::from_iter(
@@ -48,11 +42,6 @@ pub fn security(
         ),
         ..AuthenticationSettings::default()
     });
-    if let Some(path) = &config.authentication.file {
-        security
-            .tokens
-            .push(Arc::new(Oidc::start(path, Vec::new(), background)?));
-    }
     if let Some(Reviewers { tokens, access }) = delegation.reviewers {
         let settings = Settings {
             name: "source".to_owned(),
@@ -69,8 +58,8 @@ pub fn security(
             .push(Arc::new(TokenWebhook::of_cluster(tokens, CACHE_TTL)));
     }
     let chain = Arc::new(Chain(vec![Authorizer::Fixed(decide_senders), authorizer]));
-    security.authorizers = Authorizers::new(Box::new(move || chain.clone()));
-    Ok(security)
+    security.authorizers = security.authorizers.with_chain(chain);
+    security
 }
 
 fn decide_senders(user: &User, access: &Access) -> Decision {

@@ -8,6 +8,7 @@ mod new_cluster;
 mod roles;
 mod storage_class;
 
+use crate::cluster_settings::{InForce, recorder};
 use crate::config::Config;
 use admission::plugins::IMMORTAL_NAMESPACES;
 use admission::write::claims;
@@ -42,12 +43,12 @@ const SERVICE: &str = "kubernetes";
 const HTTPS_PORT: u16 = 443;
 
 /// Never returns.
-pub async fn run(registry: Registry, config: Config) {
+pub async fn run(registry: Registry, config: Config, in_force: InForce) {
     let replica = registry.replica();
     let mut unreconciled = vec![Scope::Cluster, Scope::Namespaces];
     loop {
         if replica.node().status().leads() {
-            match bootstrap(&registry, &config, &mut unreconciled).await {
+            match bootstrap(&registry, &config, &in_force, &mut unreconciled).await {
                 Ok(()) => {}
                 Err(WriteError::Refused(error)) => {
                     tracing::warn!(
@@ -88,6 +89,7 @@ pub(crate) fn readiness() -> ReadinessCheck {
 async fn bootstrap(
     registry: &Registry,
     config: &Config,
+    in_force: &InForce,
     unreconciled: &mut Vec<Scope>,
 ) -> Result<(), WriteError> {
     let replica = registry.replica();
@@ -108,16 +110,21 @@ async fn bootstrap(
     }
     let deadline = Instant::now() + STEP_TIMEOUT;
     defaults::record(replica, deadline).await?;
-    let marked = encryption::mark_new_cluster(replica, &config.security.encryption, deadline);
+    let marked = encryption::mark_new_cluster(replica, &config.encryption, deadline);
     marked.await.map_err(WriteError::Refused)?;
     if registry.is_mirror() {
         return Ok(());
     }
+    if !has_all(&replica.view(), &SYSTEM_NAMESPACES) {
+        recorder::seed(registry, in_force).await;
+    }
+    let values = in_force.values();
+    let service_cidr = &values.service_cidr();
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
-    warn_if_refused(default_objects::ensure(registry, config)).await?;
+    warn_if_refused(default_objects::ensure(registry, service_cidr)).await?;
     reconcile_roles(registry, Scope::Cluster, unreconciled).await?;
-    warn_if_refused(new_cluster::ensure(registry, &config.service_cidr)).await?;
-    if config.default_storage_class {
+    warn_if_refused(new_cluster::ensure(registry, service_cidr)).await?;
+    if !values.is_on(&settings::table::NO_DEFAULT_STORAGE_CLASS) {
         warn_if_refused(storage_class::ensure(registry)).await?;
     }
     for name in SYSTEM_NAMESPACES {
@@ -130,7 +137,7 @@ async fn bootstrap(
     let Some(port) = port.and_then(|(_, port)| port.parse().ok()) else {
         return Ok(());
     };
-    let address = claims::api_service_address(&config.service_cidr).map_err(WriteError::Refused)?;
+    let address = claims::api_service_address(service_cidr).map_err(WriteError::Refused)?;
     let key = Key::new("services", SERVICE_NAMESPACE, SERVICE);
     ensure(registry, key, service_object(address, port)).await?;
     repair_addresses(registry).await

@@ -1,5 +1,9 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
+mod source;
+
+pub use source::SettingsSource;
+
 use apiserver::Routes;
 use apiserver::registry::Registry;
 use archive::recovery_key::ServerSettings;
@@ -7,11 +11,11 @@ use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention};
 use seams::Peer;
-use security::config::SecurityConfig;
+use security::config::{Console, EncryptionConfig};
 use security::delegated::Delegation;
 use security::tls::IdentityFiles;
+use settings::{Settings, table};
 use std::net::{IpAddr, SocketAddr};
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -24,7 +28,8 @@ pub struct Config {
     pub listen: SocketAddr,
     /// `host:port` under which the other members and agents reach it.
     pub advertise: String,
-    pub virtual_ip: Option<VirtualIp>,
+    /// Where this server holds the virtual IP. None: on the interface whose subnet contains it.
+    pub virtual_ip_interface: Option<String>,
     /// All members of a new cluster, this one included; looked at only when `data_dir` is empty. None for a server that joins.
     pub initial_cluster: Vec<Member>,
     /// What the cluster said when this server joined it; needed only when `data_dir` is empty.
@@ -36,31 +41,19 @@ pub struct Config {
     pub key: PathBuf,
     /// The authority's key, with which this server signs the certificates of servers that join.
     pub ca_key: Option<PathBuf>,
-    /// How long a lost session's node keeps its Ready condition.
-    pub node_grace_s: u64,
-    /// What a pod tolerates by default of not-ready and unreachable nodes.
-    pub default_not_ready_toleration_s: i64,
-    /// Where Services get their addresses: one CIDR, or an IPv4 and an IPv6 one separated by a comma.
-    pub service_cidr: String,
-    /// The ranges that each node's pod CIDRs are allocated from, in the same form.
-    pub cluster_cidr: String,
+    /// Whether the program adds the cluster's names to the certificate. Otherwise the operator must.
+    pub adds_names: bool,
+    pub settings: SettingsSource,
     /// The address at which pods reach servers that advertise a loopback address, each on its own port.
     pub pod_facing_ip: Option<IpAddr>,
-    /// Whether LoadBalancer Services without a class get the nodes' addresses.
-    pub load_balancer: bool,
-    /// Whether the built-in StorageClass is created in a cluster that never had it.
-    pub default_storage_class: bool,
     pub retention: HistoryRetention,
     pub snapshots: Snapshots,
-    /// How long the leader may be silent before another stands for election: one of [`Self::ELECTION_TIMEOUTS_MS`].
-    pub election_timeout_ms: u64,
-    /// Where the leader writes history away as it is made: a URL.
-    pub archive: Option<String>,
-    /// Replaces the store that this URL names, in the simulation.
+    /// Replaces the store that the archive's URL names, in the simulation.
     pub archive_store: Option<archive::Archive>,
     /// Start, and take the virtual IP, although another cluster may have taken this one's place.
     pub ignore_other_cluster: bool,
     pub no_controllers: bool,
+    /// Its retention comes from the settings.
     pub archive_policy: archive::Policy,
     pub queue: QueueLimits,
     /// Below it users' writes are refused.
@@ -79,19 +72,13 @@ pub struct Config {
     pub max_supported_version: u32,
     /// Outcomes of proposals kept in memory; older ones are read from the disk.
     pub max_outcomes: usize,
-    pub security: SecurityConfig,
+    pub encryption: EncryptionConfig,
+    /// None serves no web console.
+    pub console: Option<Console>,
     /// The settings for this server's recovery bundle. None makes no bundle, as in the simulation: age takes its randomness from the system.
     pub recovery: Option<ServerSettings>,
     /// Makes this a read-only server, whose controllers and other writers of objects do not run.
     pub mirror: Option<Arc<dyn Mirror>>,
-}
-
-/// The address that the leader holds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VirtualIp {
-    pub address: IpAddr,
-    /// None: the interface whose subnet contains the address.
-    pub interface: Option<String>,
 }
 
 /// What runs in a read-only server.
@@ -149,23 +136,13 @@ pub struct Joined {
 }
 
 impl Config {
-    pub const NODE_GRACE_S: u64 = 40;
-    pub const DEFAULT_NOT_READY_TOLERATION_S: i64 = 300;
-    pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u64> = Timings::ELECTION_TIMEOUTS_MS;
-    pub const ELECTION_TIMEOUT_MS: u64 = *Self::ELECTION_TIMEOUTS_MS.start();
     pub const MAX_SUPPORTED_VERSION: u32 = eventstore::MAX_SUPPORTED_VERSION;
     pub const MAX_OUTCOMES: usize = eventstore_disk::StoreConfig::MAX_OUTCOMES;
     pub const SCRUB_RATE: u64 = replica::scrub::DEFAULT_RATE;
-    pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
-    /// As the pod range: Nodes get no pod CIDR, because the network plugin has addresses of its own.
-    pub const NO_CLUSTER_CIDR: &str = "none";
-    /// Room for 1,024 nodes of a /24 each.
-    pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
 
     /// The virtual IP with this server's port.
-    pub fn virtual_address(&self) -> Option<SocketAddr> {
-        let address = self.virtual_ip.as_ref()?.address;
-        Some(SocketAddr::new(address, self.listen.port()))
+    pub fn virtual_address(&self, settings: &Settings) -> Option<SocketAddr> {
+        Some(SocketAddr::new(settings.virtual_ip()?, self.listen.port()))
     }
 
     pub(crate) fn identity_files(&self) -> IdentityFiles {
@@ -176,75 +153,16 @@ impl Config {
         }
     }
 
-    /// What `reckon server` takes to make another server like this one, which is to lead as this one would: all that is not as it is
-    /// without a flag, and not of this machine alone.
-    pub fn flags(&self) -> Vec<String> {
-        let (own, usual) = (self.snapshots, Snapshots::default());
-        let numbers = [
-            ("node-grace", self.node_grace_s, Self::NODE_GRACE_S),
-            (
-                "default-not-ready-toleration-seconds",
-                self.default_not_ready_toleration_s as u64,
-                Self::DEFAULT_NOT_READY_TOLERATION_S as u64,
-            ),
-            (
-                "election-timeout",
-                self.election_timeout_ms,
-                Self::ELECTION_TIMEOUT_MS,
-            ),
-            ("snapshot-log-bytes", own.log_bytes, usual.log_bytes),
-            (
-                "snapshot-keep-entries",
-                own.keep_entries,
-                usual.keep_entries,
-            ),
-            ("snapshot-keep-bytes", own.keep_bytes, usual.keep_bytes),
-            ("scrub-rate", self.scrub_rate, Self::SCRUB_RATE),
-        ];
-        let numbers = numbers.into_iter().filter(|(_, own, usual)| own != usual);
-        let numbers = numbers.map(|(flag, own, _)| (flag, own.to_string()));
-        let kept = self.retention.given();
-        let kept = kept.map(|(flag, retain)| (flag, retain.to_string()));
-        let archive = self.archive.clone().map(|url| ("archive", url));
-        let expiry = self
-            .archive_policy
-            .retention_s
-            .map(|age_s| ("archive-retention", format!("{age_s}s")));
-        let reserve = Some(self.disk_reserve).filter(|own| *own != DiskReserve::default());
-        let reserve = reserve.map(|own| ("disk-reserve", own.to_string()));
-        let pods = Some(self.cluster_cidr.clone()).filter(|own| own != Self::CLUSTER_CIDR);
-        let pods = pods.map(|own| ("cluster-cidr", own));
-        let services = Some(self.service_cidr.clone()).filter(|own| own != Self::SERVICE_CIDR);
-        let ranges = pods
-            .into_iter()
-            .chain(services.map(|own| ("service-cidr", own)));
-        let virtual_ip = self.virtual_ip.as_ref();
-        let all = archive
-            .into_iter()
-            .chain(expiry)
-            .chain(kept)
-            .chain(reserve)
-            .chain(ranges)
-            .chain(virtual_ip.map(|own| ("virtual-ip", own.address.to_string())));
-        let tokens = self.security.service_accounts.flags().into_iter();
-        all.chain(numbers)
-            .map(|(flag, value)| format!("--{flag}={value}"))
-            .chain(tokens.map(|(flag, value)| format!("{flag}={value}")))
-            .chain((!self.manual_upgrade).then(|| "--manual-upgrade=false".to_owned()))
-            .chain((!self.load_balancer).then(|| "--no-load-balancer".to_owned()))
-            .chain((!self.default_storage_class).then(|| "--no-default-storage-class".to_owned()))
-            .collect()
-    }
-
     /// For calls to stock kubelets.
-    pub(crate) fn kubelet_files(&self) -> security::tls::IdentityFiles {
+    pub(crate) fn kubelet_files(&self, settings: &Settings) -> IdentityFiles {
         let mut files = self.identity_files();
-        files.ca = self.security.kubelet_ca.clone().unwrap_or(files.ca);
-        (files.cert, files.key) = self
-            .security
-            .kubelet_client
-            .clone()
-            .unwrap_or((files.cert, files.key));
+        files.ca = settings.path(&table::KUBELET_CA).unwrap_or(files.ca);
+        if let Some(cert) = settings.path(&table::KUBELET_CLIENT_CERT)
+            && let Some(key) = settings.path(&table::KUBELET_CLIENT_KEY)
+        {
+            files.cert = cert;
+            files.key = key;
+        }
         files
     }
 
@@ -265,7 +183,12 @@ impl Config {
     /// Raft's part. The ids of first members are their places in `initial_cluster`, from 1. `cluster`: what a new one is called. `known`: whose the
     /// directory is, which goes on under the name that it has, for the authority that it was made of may have been signed anew or replaced. A
     /// directory that is in the wrong place is found out by the other servers, who are told its name.
-    pub fn raft(&self, cluster: String, known: Option<DiskIdentity>) -> Result<NodeConfig, String> {
+    pub fn raft(
+        &self,
+        cluster: String,
+        known: Option<DiskIdentity>,
+        settings: &Settings,
+    ) -> Result<NodeConfig, String> {
         let cluster = known
             .as_ref()
             .map_or(cluster, |known| known.cluster.clone());
@@ -290,9 +213,10 @@ impl Config {
                 ));
             }
         };
+        let election_timeout = settings.duration(&table::ELECTION_TIMEOUT);
         let is_usual = self.snapshots.keep_entries == node.keep_entries;
         Ok(NodeConfig {
-            timings: Timings::with_election_timeout(self.election_timeout_ms),
+            timings: Timings::with_election_timeout(election_timeout.as_millis() as u64),
             snapshot_log_bytes: self.snapshots.log_bytes,
             keep_entries: self.snapshots.keep_entries,
             keep_bytes: self.snapshots.keep_bytes,
@@ -323,29 +247,24 @@ mod tests {
             cert: PathBuf::new(),
             key: PathBuf::new(),
             ca_key: None,
-            node_grace_s: Config::NODE_GRACE_S,
-            default_not_ready_toleration_s: Config::DEFAULT_NOT_READY_TOLERATION_S,
-            service_cidr: Config::SERVICE_CIDR.to_owned(),
-            cluster_cidr: Config::CLUSTER_CIDR.to_owned(),
+            adds_names: false,
+            settings: SettingsSource::default(),
             pod_facing_ip: None,
-            load_balancer: true,
-            default_storage_class: true,
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
-            archive: None,
             archive_policy: archive::Policy::default(),
             queue: QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             max_supported_version: Config::MAX_SUPPORTED_VERSION,
-            election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             max_outcomes: Config::MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
             max_walk: None,
             manual_upgrade: true,
             packs_history: true,
             manifests_dir: None,
-            virtual_ip: None,
-            security: SecurityConfig::default(),
+            virtual_ip_interface: None,
+            encryption: EncryptionConfig::default(),
+            console: None,
             recovery: None,
             mirror: None,
             archive_store: None,
@@ -369,20 +288,35 @@ mod tests {
                 id,
                 cluster: cluster.to_owned(),
             });
-            let node = config().raft("new".to_owned(), known).unwrap();
+            let node = config()
+                .raft("new".to_owned(), known, &Settings::default())
+                .unwrap();
             assert_eq!((node.id, node.cluster.as_str()), expected);
         }
     }
 
     #[test]
-    fn the_election_timeout_reaches_raft_and_those_who_join() {
-        let timings = |config: &Config| config.raft("new".to_owned(), None).unwrap().timings;
-        let mut config = config();
-        assert_eq!(timings(&config), Timings::default());
-        assert!(config.flags().is_empty());
-        config.election_timeout_ms = 1_000;
-        assert_eq!(timings(&config).election_timeout_ms(), 1_000);
-        assert_eq!(config.flags(), ["--election-timeout=1000"]);
+    fn the_settings_election_timeouts_are_rafts() {
+        let timings = |spec: serde_json::Value| {
+            let (settings, errors) = Settings::read(&spec);
+            let node = config().raft("new".to_owned(), None, &settings).unwrap();
+            errors.is_empty().then_some(node.timings)
+        };
+        assert_eq!(timings(serde_json::json!({})), Some(Timings::default()));
+
+        let valid = Timings::ELECTION_TIMEOUTS_MS;
+        for ms in [
+            valid.start() - 1,
+            *valid.start(),
+            *valid.end(),
+            valid.end() + 1,
+        ] {
+            let found = timings(serde_json::json!({"electionTimeout": format!("{ms}ms")}));
+            assert_eq!(
+                found.map(|it| it.election_timeout_ms()),
+                valid.contains(&ms).then_some(ms)
+            );
+        }
     }
 
     #[test]
@@ -391,7 +325,9 @@ mod tests {
         for (keep_entries, keeps_more) in [(usual, true), (50, false)] {
             let mut config = config();
             config.snapshots.keep_entries = keep_entries;
-            let node = config.raft("new".to_owned(), None).unwrap();
+            let node = config
+                .raft("new".to_owned(), None, &Settings::default())
+                .unwrap();
             assert_eq!(node.keep_lagging_bytes > 0, keeps_more, "{keep_entries}");
         }
     }

@@ -31,6 +31,8 @@ pub(crate) struct Credentials {
     pub connections: Connections,
     pub acceptor: watch::Sender<Acceptor>,
     pub make_acceptor: MakeAcceptor,
+    /// It has the front proxy's CA, which the acceptor depends on.
+    pub frontend: watch::Receiver<Arc<security::Frontend>>,
 }
 
 /// What is in use.
@@ -53,9 +55,22 @@ impl Credentials {
             let (identity, current) = watch::channel(Arc::new(loaded));
             tokio::join!(
                 self.follow_files(&identity),
+                self.follow_front_proxy(current.clone()),
                 self.follow_revocations(current, revocations)
             );
         })
+    }
+
+    async fn follow_front_proxy(&self, loaded: watch::Receiver<Arc<Loaded>>) {
+        let mut frontend = self.frontend.clone();
+        while frontend.changed().await.is_ok() {
+            match (self.make_acceptor)(&loaded.borrow().identity) {
+                Ok(acceptor) => drop(self.acceptor.send_replace(acceptor)),
+                Err(error) => {
+                    tracing::error!(%error, "failed to configure TLS for the front proxy")
+                }
+            }
+        }
     }
 
     async fn follow_revocations(

@@ -7,6 +7,7 @@ mod aggregation;
 mod api_endpoints;
 mod bootstrap;
 mod certificates;
+mod cluster_settings;
 pub mod config;
 pub mod controller_loop;
 mod credentials;

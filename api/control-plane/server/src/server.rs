@@ -6,22 +6,24 @@ mod parts;
 pub use error::RunError;
 pub use parts::Parts;
 
+use crate::cluster_settings::address::{self, Address, Following};
+use crate::cluster_settings::archiving;
+use crate::cluster_settings::outbound::Outbound;
 use crate::controller_loop::DeathRecorder;
 use crate::credentials::Credentials;
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
-use crate::virtual_ip::Holder;
 use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, aggregation};
-use futures::future::{BoxFuture, OptionFuture};
-use nodes::Kubelets;
+use futures::future::BoxFuture;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
 use replica::Replica;
 use seams::{Seams, SystemClock, SystemEntropy, ThreadRuntime};
 use security::revocation::{self};
 use security::signer::Signers;
-use security::tls::{self, FrontProxyCa};
+use security::tls;
+use settings::table::{ARCHIVE, NO_ACCESS_HISTORY, RECORD_EXEC_ARGUMENTS};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +38,6 @@ pub const STACK_BYTES: usize = 8 << 20;
 const CERTIFICATE_WARNING_EVERY: Duration = Duration::from_hours(24);
 /// How long a stop waits for leadership to move and the fold to be flushed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// For tests: how often agents report their usage and autoscalers read it.
 const USAGE_PERIOD_VARIABLE: &str = "RECKON_METRICS_PERIOD_MS";
 
@@ -75,29 +76,23 @@ async fn serve(
     config: Config,
     stop: BoxFuture<'_, ()>,
 ) -> Result<(), RunError> {
-    outbound::proxy::set_cluster_ranges(&[&config.service_cidr, &config.cluster_cidr]);
+    let before_start = config.settings.before_start()?;
+    outbound::proxy::set_cluster_ranges(&[
+        &before_start.service_cidr(),
+        &before_start.cluster_cidr(),
+    ]);
     let identity = tls::Identity::read(&config.identity_files())?;
-    let admission = security::admission_config::Settings::read(&config.security)
-        .map_err(RunError::Configuration)?;
-    let holder = OptionFuture::from(config.virtual_ip.as_ref().map(Holder::open)).await;
-    let holder = holder.transpose().map_err(RunError::Configuration)?;
+    let checked = address::check_flag(&config, &before_start).await;
+    checked.map_err(RunError::Configuration)?;
     let mut background = Vec::new();
-    let front_proxy = config.security.authentication.front_proxy.as_ref();
-    let front_proxy =
-        front_proxy.map(|proxy| FrontProxyCa::start(&proxy.ca, &identity.ca_pem, &mut background));
-    let front_proxy = front_proxy.transpose().map_err(RunError::Configuration)?;
     let named = config
         .mirror
         .as_ref()
         .map_or(&[][..], |it| it.named_certificates());
     let named =
         tls::NamedCertificates::start(named, &mut background).map_err(RunError::Configuration)?;
-    let make_acceptor = move |identity: &tls::Identity| {
-        identity
-            .acceptor(front_proxy.as_ref())
-            .map(|it| named.add_to(it))
-    };
-    let (acceptor, current_acceptor) = watch::channel(make_acceptor(&identity)?);
+    // Before the data directory is touched.
+    identity.acceptor(None)?;
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
     let network = Arc::new(TonicNetwork::new(identity.peer_tls()));
     let seams = Seams {
@@ -107,8 +102,6 @@ async fn serve(
         runtime: Arc::new(ThreadRuntime),
         entropy: Arc::new(SystemEntropy),
     };
-    let sign_in = security::sign_in::SignIn::start(&config.security, &mut background)
-        .map_err(|error| RunError::Configuration(error.to_string()))?;
     let launched = eventstore::Time::from_ms(seams.clock.wall_ms() as i64);
     let deaths = DeathRecorder::open(&config.data_dir);
     let parts = Parts::start(&config, seams, identity.ca_text(), deaths, None)
@@ -117,7 +110,13 @@ async fn serve(
             let damaged = error.is_corrupt();
             error.with_advice(&config.name, damaged)
         })?;
-    connect_outbound(&config, &parts, admission, &mut background)?;
+    connect_outbound(&config, &parts, &mut background)?;
+    let frontend = parts.frontend.clone();
+    let make_acceptor = move |identity: &tls::Identity| {
+        let acceptor = identity.acceptor(frontend.borrow().front_proxy.as_ref());
+        acceptor.map(|it| named.add_to(it))
+    };
+    let (acceptor, current_acceptor) = watch::channel(make_acceptor(&identity)?);
     let credentials = Credentials {
         config: config.clone(),
         replica: parts.replica.clone(),
@@ -126,13 +125,13 @@ async fn serve(
         connections: parts.connections.clone(),
         acceptor,
         make_acceptor: Box::new(make_acceptor),
+        frontend: parts.frontend.clone(),
     };
     let signers = Signers {
         api: parts.api.clone(),
         trust: parts.trust.clone(),
         connections: parts.connections.clone(),
-        duration_s: config.security.signing.duration_s,
-        has_load_balancer: config.load_balancer,
+        settings: parts.in_force.subscribe(),
     };
     let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
     background.extend([
@@ -146,17 +145,18 @@ async fn serve(
     ]);
     if config.mirror.is_none() {
         background.push(signers.spawn());
-        let endpoints = crate::api_endpoints::ApiEndpoints::new(parts.api.registry(), &config);
+        let endpoints =
+            crate::api_endpoints::ApiEndpoints::new(parts.api.registry(), &config, &parts.in_force);
         apiserver::control_loop::spawn(&parts.replica, endpoints);
     }
-    let audit = &config.security.audit;
+    let values = parts.settings();
     let access_history = apiserver::access_log::Writer::start(
         parts.api.registry().access_log(),
         &parts.replica,
         &config.data_dir,
         apiserver::access_log::Settings {
-            is_off: audit.no_access_history,
-            keeps_arguments: audit.exec_arguments,
+            is_off: values.is_on(&NO_ACCESS_HISTORY),
+            keeps_arguments: values.is_on(&RECORD_EXEC_ARGUMENTS),
             launched,
         },
     );
@@ -164,8 +164,7 @@ async fn serve(
     let services = Services {
         replica: parts.replica.clone(),
         api: parts.api.clone(),
-        console: config.security.console.clone(),
-        sign_in,
+        frontend: parts.frontend.clone(),
         hub: parts.hub.clone(),
         log: Log::new(parts.replica.clone()),
         peers,
@@ -185,7 +184,14 @@ async fn serve(
         .abort_handle(),
     );
     background.extend(crate::readiness::start_watchdog(&parts.api));
-    let holding = holder.map(|holder| holder.start(parts.replica.clone(), drain.clone(), &config));
+    let address = Address {
+        in_force: parts.in_force.clone(),
+        replica: parts.replica.clone(),
+        config: config.clone(),
+        trust: parts.trust.clone(),
+        drain: drain.clone(),
+    };
+    let address = address.start();
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
@@ -201,7 +207,10 @@ async fn serve(
         Ok(Err(why)) = parts.admission => Err(RunError::Fault(why)),
         result = parts.leading => Err(RunError::Fault(format!("the controller loop exited: {result:?}"))),
     };
-    shut_down(&config, &parts.replica, &parts.archiving, holding).await;
+    shut_down(&parts.replica, address).await;
+    if parts.in_force.values().has(&ARCHIVE) {
+        archiving::release(&parts.replica, &parts.archiving).await;
+    }
     accepting.abort();
     background.iter().for_each(AbortHandle::abort);
     result
@@ -211,7 +220,6 @@ async fn serve(
 fn connect_outbound(
     config: &Config,
     parts: &Parts,
-    admission: security::admission_config::Settings,
     background: &mut Vec<AbortHandle>,
 ) -> Result<(), RunError> {
     if let Ok(period) = std::env::var(USAGE_PERIOD_VARIABLE) {
@@ -223,31 +231,32 @@ fn connect_outbound(
     let webhooks = HttpsWebhookClient::new(
         parts.replica.clone(),
         Arc::new(parts.hub.clone()),
-        admission,
+        parts.frontend.clone(),
     );
     parts.api.registry().set_webhook_client(Arc::new(webhooks));
     let nodes = Arc::new(parts.hub.clone());
-    aggregation::start(config, &parts.api, nodes, background).map_err(RunError::Configuration)?;
-    let kubelets = Kubelets::new(
-        parts.api.registry().clone(),
-        config.kubelet_files(),
-        parts.connections.clone(),
-    );
-    parts
-        .hub
-        .set_kubelets(kubelets.map_err(RunError::Configuration)?);
+    aggregation::start(
+        config,
+        parts.in_force.subscribe(),
+        &parts.api,
+        nodes,
+        background,
+    )
+    .map_err(RunError::Configuration)?;
+    let outbound = Outbound {
+        in_force: parts.in_force.clone(),
+        config: config.clone(),
+        hub: parts.hub.clone(),
+        connections: parts.connections.clone(),
+    };
+    background.push(outbound.start().map_err(RunError::Configuration)?);
     parts
         .hub
         .review_access_with(&parts.api, parts.connections.clone());
     Ok(())
 }
 
-async fn shut_down(
-    config: &Config,
-    replica: &Replica,
-    archiving: &archive::SharedStatus,
-    holding: Option<crate::virtual_ip::Running>,
-) {
+async fn shut_down(replica: &Replica, address: Following) {
     match timeout(STOP_TIMEOUT, replica.stop()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
@@ -255,23 +264,7 @@ async fn shut_down(
         }
         Err(_) => tracing::warn!("timed out shutting down; the next start replays the log"),
     }
-    if let Some(holding) = holding {
-        holding.stop().await;
-    }
-    if config.archive.is_some()
-        && !matches!(
-            timeout(
-                RELEASE_TIMEOUT,
-                archive::archiver::owner::release(replica, archiving)
-            )
-            .await,
-            Ok(Ok(()))
-        )
-    {
-        tracing::warn!(
-            "failed to release the archive; the next start waits for its ownership to expire"
-        );
-    }
+    address.stop().await;
 }
 
 /// `reckon status` says it as well, but not everybody asks.

@@ -8,12 +8,13 @@ use http::{Request, header};
 use kinds::kind::{ClientConfig, WebhookAddress};
 use outbound::Client;
 use replica::Replica;
-use security::admission_config::{Settings, WebhookUsers};
+use security::Frontend;
+use security::admission_config::WebhookUsers;
 use security::https::{self, ClientIdentity, Route, Via};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 /// Calls in flight to one webhook. Further ones wait, so that a slow webhook cannot take all of a node's tunnels.
 const MAX_CALLS: usize = 32;
@@ -23,7 +24,7 @@ const MAX_KEPT: usize = 2 * MAX_CALLS;
 pub(crate) struct HttpsWebhookClient {
     replica: Replica,
     nodes: Arc<dyn NodeStreams>,
-    admission: Settings,
+    frontend: watch::Receiver<Arc<Frontend>>,
     /// For each webhook that has calls in flight.
     slots: Mutex<BTreeMap<WebhookAddress, Weak<Semaphore>>>,
     /// The most recently used first.
@@ -51,9 +52,13 @@ impl Peer {
 }
 
 impl HttpsWebhookClient {
-    pub fn new(replica: Replica, nodes: Arc<dyn NodeStreams>, admission: Settings) -> Self {
+    pub fn new(
+        replica: Replica,
+        nodes: Arc<dyn NodeStreams>,
+        frontend: watch::Receiver<Arc<Frontend>>,
+    ) -> Self {
         Self {
-            admission,
+            frontend,
             replica,
             nodes,
             slots: Mutex::default(),
@@ -163,10 +168,11 @@ impl WebhookClient for HttpsWebhookClient {
         is_mutating: bool,
     ) -> Result<Bytes, String> {
         let query = format!("?timeout={}s", timeout.as_secs());
+        let credentials = self.frontend.borrow().webhooks.clone();
         let users = if is_mutating {
-            &self.admission.mutating_webhooks
+            &credentials.mutating_webhooks
         } else {
-            &self.admission.validating_webhooks
+            &credentials.validating_webhooks
         };
         self.call(config, Some(users), &query, body, max_answer_bytes)
             .await

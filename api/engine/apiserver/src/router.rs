@@ -63,7 +63,8 @@ struct Inner {
 pub struct Extensions {
     pub node_streams: Arc<dyn NodeStreams>,
     pub routes: Vec<Box<dyn Routes>>,
-    pub security: Security,
+    /// It changes with the cluster's settings.
+    pub security: tokio::sync::watch::Receiver<Arc<Security>>,
     pub readiness: Vec<ReadinessCheck>,
     /// Read for each request to `/metrics`.
     pub collectors: Vec<Box<dyn Collector>>,
@@ -72,7 +73,7 @@ pub struct Extensions {
 impl Api {
     pub fn new(registry: Registry, settings: Settings, extensions: Extensions) -> Self {
         let mut collectors = extensions.collectors;
-        collectors.push(extensions.security.audit.collector());
+        collectors.push(extensions.security.borrow().audit.collector());
         collectors.push(Box::new(registry.webhook_metrics().clone()));
         let state = Arc::new(ApiState {
             aggregator: Aggregator::new(registry.clone()),

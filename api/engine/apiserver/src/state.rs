@@ -13,6 +13,7 @@ use crate::service_accounts::ServiceAccounts;
 use crate::watch_cache::WatchCache;
 use replica::Replica;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// What the API needs of a server's configuration.
 #[derive(Clone, Debug)]
@@ -43,10 +44,14 @@ pub struct Security {
     pub service_accounts: Option<Arc<ServiceAccounts>>,
     /// Asked in this order.
     pub tokens: Vec<Arc<dyn TokenAuthenticator>>,
+    /// What these parts, or admission, need and do not have. The server then serves only `system:masters`.
+    pub lacks: Option<Arc<str>>,
+    /// The last change of ClusterSettings that they follow.
+    pub revision: u64,
 }
 
 pub struct ApiState {
-    pub(crate) security: Security,
+    pub(crate) security: watch::Receiver<Arc<Security>>,
     pub(crate) registry: Registry,
     pub(crate) settings: Settings,
     pub(crate) aggregator: Aggregator,
@@ -72,6 +77,10 @@ impl ApiState {
 
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    pub(crate) fn security(&self) -> Arc<Security> {
+        self.security.borrow().clone()
     }
 
     pub(crate) fn aggregator(&self) -> &Aggregator {

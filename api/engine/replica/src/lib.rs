@@ -34,6 +34,7 @@ mod peers;
 pub mod pins;
 mod positions;
 mod progress;
+pub mod promotion;
 mod propose;
 mod queue;
 pub mod rebuild;

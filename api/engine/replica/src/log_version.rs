@@ -119,7 +119,7 @@ pub async fn survey(replica: &Replica) -> Vec<(Member, Option<Support>)> {
 
 /// Checks that a member supports the log's current level; the error gives the next step. A voter that does not would stop, which
 /// could cost the cluster its majority.
-pub async fn check_supported(replica: &Replica, member: &Peer) -> Result<(), String> {
+pub(crate) async fn check_supported(replica: &Replica, member: &Peer) -> Result<(), String> {
     let level = replica.view().level;
     match ask(replica, member).await.map(|it| it.level) {
         Some(supported) if supported >= level => Ok(()),

@@ -20,6 +20,7 @@ pub struct Settings {
 
 pub fn spawn(replica: &Replica, settings: Settings) -> Vec<AbortHandle> {
     controllers::serve(replica);
+    crate::promotion::serve(replica);
     let mut loops = vec![
         tasks::spawn("membership", reconcile::run(replica.clone())),
         tasks::spawn("clock", clock::run(replica.clone())),

@@ -70,6 +70,7 @@ pub(crate) struct Inner {
     disk_monitor: DiskMonitor,
     pins: Pins,
     notices: Notices,
+    promotion_hold: Arc<crate::promotion::Hold>,
     reports: Arc<Reports>,
     retention: RetentionState,
     pub(crate) majority_lost: MajorityLost,
@@ -156,6 +157,7 @@ impl Replica {
             disk_monitor,
             pins: Pins::default(),
             notices: Notices::default(),
+            promotion_hold: Arc::default(),
             reports,
             retention: RetentionState::default(),
             majority_lost: MajorityLost::default(),
@@ -236,6 +238,10 @@ impl Replica {
 
     pub fn notices(&self) -> &Notices {
         &self.0.notices
+    }
+
+    pub fn promotion_hold(&self) -> &Arc<crate::promotion::Hold> {
+        &self.0.promotion_hold
     }
 
     pub fn controllers(&self) -> &Arc<Health> {

@@ -80,7 +80,8 @@ pub use recoverability::Recoverability;
 pub use select::{Moment, choose_cluster, select_cluster};
 pub use sources::StoreSource;
 pub use status::{
-    ArchiveStatus, METHOD_ARCHIVED, SharedStatus, initial_status, serve_status, status,
+    ArchiveStatus, METHOD_ARCHIVED, SharedStatus, initial_status, reset_status, serve_status,
+    status,
 };
 pub use store::Archive;
 pub use unlock::{Opened, unlock};

@@ -159,6 +159,11 @@ pub fn initial_status(url: Option<&str>) -> SharedStatus {
     Arc::new(Mutex::new(url.map(ArchiveStatus::to)))
 }
 
+/// For a server whose archive has changed, once the former one's tasks have ended.
+pub fn reset_status(shared: &SharedStatus, url: Option<&str>) {
+    *lock(shared) = url.map(ArchiveStatus::to);
+}
+
 /// Only for a server that has an archive.
 pub(super) fn update<T>(
     shared: &Mutex<Option<ArchiveStatus>>,

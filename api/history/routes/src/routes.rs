@@ -26,6 +26,8 @@ pub struct HistoryRoutes {
     pub worlds: why::Worlds,
     /// Lists the certificates for the status.
     pub certificates: Box<dyn Fn() -> Vec<protocol::CertificateStatus> + Send + Sync>,
+    /// Where this server does not follow the cluster's settings, for the status.
+    pub settings_warnings: Box<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 
 impl Routes for HistoryRoutes {
@@ -75,7 +77,8 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     match path {
         "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),
         "status" => {
-            return status::serve(call, &routes.archiving, recovery, (routes.certificates)());
+            let (certificates, warnings) = ((routes.certificates)(), (routes.settings_warnings)());
+            return status::serve(call, &routes.archiving, recovery, certificates, warnings);
         }
         "usage" => return retention::usage::serve(call).await,
         "verify" => return verify::serve(call).await,

@@ -25,6 +25,7 @@ pub(crate) fn serve(
     archiving: &archive::SharedStatus,
     recovery: Option<&Recoverability>,
     certificates: Vec<CertificateStatus>,
+    settings_warnings: Vec<String>,
 ) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let (own, view) = (replica.status(), replica.view());
@@ -38,6 +39,7 @@ pub(crate) fn serve(
         error: archive.error,
     });
     let mut warnings = own.warnings;
+    warnings.extend(settings_warnings);
     let fault = call.registry().secrets().fault(&view);
     warnings.extend(fault.map(|fault| format!("{} is not ready: {fault}", own.name)));
     warnings.extend(archive.as_ref().and_then(archive_warning));

@@ -112,17 +112,6 @@ pub fn with_port(text: &str, default_port: u16) -> Result<String> {
     }
 }
 
-/// An IP address or a DNS name, which may start with `*.`, in the form that a certificate holds it.
-pub fn certificate_name(text: &str) -> Result<String, String> {
-    if let Ok(ip) = text.parse::<IpAddr>() {
-        return Ok(ip.to_string());
-    }
-    match DnsName::try_from(text.trim_prefix("*.")) {
-        Ok(_) => Ok(text.trim_end_matches('.').to_lowercase()),
-        Err(_) => Err("expected a DNS name or an IP address, without scheme or port".to_owned()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,20 +164,6 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(with_port(text, 6443).ok().as_deref(), expected, "{text}");
-        }
-    }
-
-    #[test]
-    fn certificate_names() {
-        for (text, expected) in [
-            ("LB.example.com.", Some("lb.example.com")),
-            ("*.example.com", Some("*.example.com")),
-            ("FD00:0::1", Some("fd00::1")),
-            ("lb:6443", None),
-            ("https://lb", None),
-            ("", None),
-        ] {
-            assert_eq!(certificate_name(text).ok().as_deref(), expected, "{text}");
         }
     }
 }

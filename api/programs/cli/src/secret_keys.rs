@@ -56,15 +56,6 @@ impl KeyArgs {
         }
     }
 
-    pub fn flags(&self) -> Vec<(&'static str, Option<String>)> {
-        let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
-        let file = self.secrets_key_file.as_ref().map(absolute);
-        let file = file.map(|path| ("--secrets-key-file", Some(path.display().to_string())));
-        let kms = self.kms_endpoint.clone();
-        let kms = kms.map(|endpoint| ("--kms-endpoint", Some(endpoint)));
-        file.into_iter().chain(kms).collect()
-    }
-
     /// Opens the copies of a keyring with the flags' key, or else with a `secrets.key` in one of `directories`. Writes nothing.
     pub async fn unlock(
         &self,

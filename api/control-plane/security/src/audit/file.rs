@@ -12,7 +12,6 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 const QUEUED_EVENTS: usize = 10_000;
@@ -64,7 +63,6 @@ pub(super) fn start(
     config: &AuditLogConfig,
     replica: &Replica,
     counters: &Counters,
-    background: &mut Vec<AbortHandle>,
 ) -> Result<Sender, String> {
     config
         .path
@@ -74,13 +72,10 @@ pub(super) fn start(
         .map_err(|error| format!("--audit-log-path {}: {error}", config.path.display()))?;
     ignore_in_git(&config.path);
     let (sender, receiver) = queue::new("log", QUEUED_EVENTS, counters);
-    background.push(
-        tokio::spawn(tasks::finite(
-            "audit-log",
-            run(config.clone(), replica.clone(), receiver),
-        ))
-        .abort_handle(),
-    );
+    tokio::spawn(tasks::finite(
+        "audit-log",
+        run(config.clone(), replica.clone(), receiver),
+    ));
     Ok(sender)
 }
 

@@ -7,7 +7,6 @@ use apiserver::audit::Counters;
 use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use std::time::Duration;
-use tokio::task::AbortHandle;
 
 const MAX_RETRIES: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -15,21 +14,14 @@ const MAX_ANSWER_BYTES: usize = 1 << 20;
 const LIST_START: &[u8] =
     br#"{"kind":"EventList","apiVersion":"audit.k8s.io/v1","metadata":{},"items":["#;
 
-pub(super) fn start(
-    config: &AuditWebhookConfig,
-    counters: &Counters,
-    background: &mut Vec<AbortHandle>,
-) -> Result<Sender, String> {
+pub(super) fn start(config: &AuditWebhookConfig, counters: &Counters) -> Result<Sender, String> {
     let remote = Remote::from_kubeconfig(&config.kubeconfig)
         .map_err(|why| format!("--audit-webhook-config-file {why}"))?;
     let (sender, receiver) = queue::new("webhook", config.buffer_events, counters);
-    background.push(
-        tokio::spawn(tasks::finite(
-            "audit-webhook",
-            run(remote, config.clone(), receiver),
-        ))
-        .abort_handle(),
-    );
+    tokio::spawn(tasks::finite(
+        "audit-webhook",
+        run(remote, config.clone(), receiver),
+    ));
     Ok(sender)
 }
 

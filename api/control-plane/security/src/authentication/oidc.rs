@@ -1,24 +1,19 @@
-//! Authenticates the JWTs of the issuers in `--authentication-config`, and follows changes of that file.
+//! Authenticates the JWTs of the issuers in the AuthenticationConfiguration.
 
 use super::id_token::IdToken;
 use super::key_set::KeySet;
-use crate::authentication_config::{Anonymous, Configuration, Issuer, Mapping};
-use crate::reload::Reloaded;
+use crate::authentication_config::{Issuer, Mapping};
 use apiserver::filters::bearer::{Authenticated, TokenAuthenticator, TokenError};
 use async_trait::async_trait;
-use std::path::Path;
 use std::sync::Arc;
-use tokio::task::AbortHandle;
 use types::access::User;
 
 /// Google's tokens may name their issuer without a scheme.
 const GOOGLE: (&str, &str) = ("accounts.google.com", "https://accounts.google.com");
 
-pub(crate) struct Oidc(Reloaded<Arc<Loaded>>);
-
-struct Loaded {
+#[derive(Default)]
+pub(crate) struct Oidc {
     authenticators: Vec<Authenticator>,
-    anonymous: Option<Anonymous>,
 }
 
 struct Authenticator {
@@ -28,62 +23,43 @@ struct Authenticator {
 }
 
 impl Oidc {
-    pub fn start(
-        path: &Path,
-        reserved_issuers: Vec<String>,
-        background: &mut Vec<AbortHandle>,
-    ) -> Result<Self, String> {
-        let mut previous: Option<Arc<Loaded>> = None;
-        let parse = move |content: &[u8]| {
-            let loaded = load(content, &reserved_issuers, previous.as_deref())?;
-            Ok(previous.insert(Arc::new(loaded)).clone())
-        };
-        Reloaded::start(path, background, parse).map(Self)
+    /// Issuers that `previous` has too keep their keys, so a change does not depend on reaching them.
+    pub fn new(jwt: Vec<(Issuer, Mapping)>, previous: &Self) -> Result<Self, String> {
+        let mut authenticators = Vec::new();
+        for (index, (issuer, mapping)) in jwt.into_iter().enumerate() {
+            let mut known = previous.authenticators.iter();
+            let keys = match known.find(|known| known.keys.is_for(&issuer)) {
+                Some(known) => known.keys.clone(),
+                None => {
+                    let keys = KeySet::new(&issuer);
+                    Arc::new(keys.map_err(|why| format!("jwt[{index}].issuer: {why}"))?)
+                }
+            };
+            authenticators.push(Authenticator {
+                issuer,
+                mapping,
+                keys,
+            });
+        }
+        Ok(Self { authenticators })
+    }
+
+    /// Logs a new issuer that is unreachable before the first user finds out.
+    pub fn fetch_new_keys(&self, previous: &Self) {
+        for Authenticator { keys, .. } in &self.authenticators {
+            let mut known = previous.authenticators.iter();
+            if !known.any(|known| Arc::ptr_eq(&known.keys, keys)) {
+                tokio::spawn(keys.clone().refresh());
+            }
+        }
     }
 
     pub(super) fn keys_of(&self, url: &str) -> Option<Arc<KeySet>> {
         let url = url.trim_end_matches('/');
-        let loaded = self.0.current();
-        let mut all = loaded.authenticators.iter();
+        let mut all = self.authenticators.iter();
         let found = all.find(|one| one.issuer.url.trim_end_matches('/') == url);
         found.map(|one| one.keys.clone())
     }
-
-    pub fn anonymous(&self) -> Option<Anonymous> {
-        self.0.current().anonymous.clone()
-    }
-}
-
-/// Issuers that `previous` has too keep their keys, so a reload does not depend on reaching them.
-fn load(content: &[u8], reserved: &[String], previous: Option<&Loaded>) -> Result<Loaded, String> {
-    let file = encoding::yaml::file::read(content).map_err(|error| error.to_string())?;
-    let Configuration { jwt, anonymous } = Configuration::compile(file, reserved)?;
-    if previous.is_some_and(|previous| previous.anonymous != anonymous) {
-        return Err("anonymous: a change needs a restart".to_owned());
-    }
-    let known = previous.map_or(&[][..], |previous| &previous.authenticators);
-    let mut authenticators = Vec::new();
-    for (index, (issuer, mapping)) in jwt.into_iter().enumerate() {
-        let keys = match known.iter().find(|known| known.keys.is_for(&issuer)) {
-            Some(known) => known.keys.clone(),
-            None => {
-                let keys = KeySet::new(&issuer);
-                let keys = Arc::new(keys.map_err(|why| format!("jwt[{index}].issuer: {why}"))?);
-                // Logs an unreachable issuer before the first user finds out.
-                tokio::spawn(keys.clone().refresh());
-                keys
-            }
-        };
-        authenticators.push(Authenticator {
-            issuer,
-            mapping,
-            keys,
-        });
-    }
-    Ok(Loaded {
-        authenticators,
-        anonymous,
-    })
 }
 
 #[async_trait]
@@ -99,12 +75,7 @@ impl TokenAuthenticator for Oidc {
         };
         let iss = token.issuer();
         let url = if iss == GOOGLE.0 { GOOGLE.1 } else { iss };
-        let loaded = self.0.current();
-        let Some(found) = loaded
-            .authenticators
-            .iter()
-            .find(|one| one.issuer.url == url)
-        else {
+        let Some(found) = self.authenticators.iter().find(|one| one.issuer.url == url) else {
             return Ok(None);
         };
         let user = found.user(&token).await;

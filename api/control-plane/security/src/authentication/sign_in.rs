@@ -4,7 +4,7 @@
 
 use super::id_token::IdToken;
 use super::oidc::Oidc;
-use crate::config::{SecurityConfig, SignInConfig};
+use crate::config::SignInConfig;
 use crate::remote::{Remote, RemoteError};
 use apiserver::filters::bearer::TokenAuthenticator;
 use base64::Engine;
@@ -16,7 +16,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::task::AbortHandle;
 use types::json::{items, text};
 use url::Url;
 use url::form_urlencoded::{Serializer, byte_serialize};
@@ -48,8 +47,6 @@ pub enum SignInError {
     },
     #[error("--console-oidc-client-secret-file {} is empty", .0.display())]
     EmptySecret(PathBuf),
-    #[error("{0}")]
-    Configuration(String),
     #[error("redirectUri must be this console's URL with the path {CALLBACK_PATH}")]
     ForeignCallback,
     #[error("nonce must not be empty")]
@@ -67,10 +64,9 @@ pub enum SignInError {
 impl SignInError {
     pub fn status(&self) -> StatusCode {
         match self {
-            Self::UnknownIssuer(_)
-            | Self::SecretFile { .. }
-            | Self::EmptySecret(_)
-            | Self::Configuration(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::UnknownIssuer(_) | Self::SecretFile { .. } | Self::EmptySecret(_) => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::Provider(_) => StatusCode::BAD_GATEWAY,
             Self::ForeignCallback
@@ -119,28 +115,20 @@ impl Grant {
 
 pub struct SignIn {
     config: SignInConfig,
-    issuers: Oidc,
+    issuers: Arc<Oidc>,
     calls: Semaphore,
 }
 
 impl SignIn {
-    /// None if the console has no identity provider.
-    pub fn start(
-        security: &SecurityConfig,
-        background: &mut Vec<AbortHandle>,
-    ) -> Result<Option<Arc<Self>>, SignInError> {
-        let (Some(config), Some(file)) = (&security.sign_in, &security.authentication.file) else {
-            return Ok(None);
-        };
+    pub(super) fn new(config: SignInConfig, issuers: Arc<Oidc>) -> Result<Self, SignInError> {
         if let Some(path) = &config.client_secret_file {
             read_secret(path)?;
         }
-        let issuers = Oidc::start(file, Vec::new(), background);
-        Ok(Some(Arc::new(Self {
-            config: config.clone(),
-            issuers: issuers.map_err(SignInError::Configuration)?,
+        Ok(Self {
+            config,
+            issuers,
             calls: Semaphore::new(MAX_CALLS),
-        })))
+        })
     }
 
     pub async fn endpoints(&self) -> Result<Endpoints, SignInError> {
@@ -197,9 +185,9 @@ impl SignIn {
     }
 
     fn keys(&self) -> Result<Arc<super::key_set::KeySet>, SignInError> {
-        let issuer = &self.config.issuer;
+        let issuer = self.config.issuer.as_str();
         let keys = self.issuers.keys_of(issuer);
-        keys.ok_or_else(|| SignInError::UnknownIssuer(issuer.clone()))
+        keys.ok_or_else(|| SignInError::UnknownIssuer(issuer.to_owned()))
     }
 }
 

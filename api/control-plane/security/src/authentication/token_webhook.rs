@@ -1,6 +1,5 @@
 //! Asks a webhook about a bearer token with a TokenReview, and caches its answers. A failure is not cached.
 
-use crate::config::TokenWebhookConfig;
 use crate::remote::Remote;
 use apiserver::authorizers::webhook::ReviewClient;
 use apiserver::filters::bearer::{Authenticated, TokenAuthenticator, TokenError};
@@ -9,6 +8,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
+use settings::{Settings, table};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -60,14 +60,21 @@ struct UserInfo {
 }
 
 impl TokenWebhook {
-    pub fn new(config: &TokenWebhookConfig, api_audiences: Vec<String>) -> Result<Self, String> {
-        Ok(Self {
-            client: Box::new(Client(Remote::from_kubeconfig(&config.kubeconfig)?)),
-            api_version: format!("authentication.k8s.io/{}", config.version),
+    /// None if the settings name no webhook.
+    pub fn of(settings: &Settings, api_audiences: Vec<String>) -> Result<Option<Self>, String> {
+        let Some(kubeconfig) = settings.path(&table::TOKEN_WEBHOOK_FILE) else {
+            return Ok(None);
+        };
+        let version = settings
+            .text(&table::TOKEN_WEBHOOK_VERSION)
+            .unwrap_or_default();
+        Ok(Some(Self {
+            client: Box::new(Client(Remote::from_kubeconfig(&kubeconfig)?)),
+            api_version: format!("authentication.k8s.io/{version}"),
             api_audiences,
-            cache_ttl: config.cache_ttl,
+            cache_ttl: settings.duration(&table::TOKEN_WEBHOOK_TTL),
             cache: Mutex::default(),
-        })
+        }))
     }
 
     /// Asks another cluster, which checks the token against its own audiences.

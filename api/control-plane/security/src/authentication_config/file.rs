@@ -1,8 +1,8 @@
 //! The fields of the file. An unknown one is an error, because a misspelt rule would otherwise let tokens in.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct File {
     pub(super) api_version: String,
@@ -11,20 +11,20 @@ pub struct File {
     pub(super) anonymous: Option<Anonymous>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields)]
 pub struct Anonymous {
     pub enabled: bool,
     pub conditions: Vec<AnonymousCondition>,
 }
 
-#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
 pub struct AnonymousCondition {
     pub path: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Authenticator {
     pub issuer: Issuer,
@@ -33,7 +33,7 @@ pub(super) struct Authenticator {
     pub user_validation_rules: Vec<UserRule>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Issuer {
     pub url: String,
@@ -46,7 +46,7 @@ pub struct Issuer {
     pub(super) egress_selector_type: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ClaimRule {
     pub claim: String,
@@ -55,7 +55,7 @@ pub(super) struct ClaimRule {
     pub message: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ClaimMappings {
     pub username: ClaimOrExpression,
@@ -64,7 +64,7 @@ pub(super) struct ClaimMappings {
     pub extra: Vec<ExtraMapping>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ClaimOrExpression {
     pub claim: String,
@@ -72,14 +72,14 @@ pub(super) struct ClaimOrExpression {
     pub expression: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ExtraMapping {
     pub key: String,
     pub value_expression: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct UserRule {
     pub expression: String,

@@ -85,6 +85,13 @@ pub fn server_name(name: &str) -> Result<(), String> {
     ))
 }
 
+/// The first of the names that the certificate is not valid for. A name may be a wildcard.
+pub fn first_missing_name<'a>(chain_pem: &[u8], names: &'a [String]) -> Option<&'a String> {
+    names
+        .iter()
+        .find(|name| !has_name(chain_pem, &name.replacen('*', "any", 1)))
+}
+
 /// Whether the first certificate of a chain (PEM) is valid for a host name or an IP address.
 pub fn has_name(chain_pem: &[u8], name: &str) -> bool {
     CertificateDer::from_pem_slice(chain_pem).is_ok_and(|der| is_valid_for(&der, name))

@@ -5,7 +5,6 @@ use apiserver::authorizers::webhook::Settings;
 use apiserver::authorizers::{Authorizer, Chain};
 use apiserver::request::duration;
 use cel::authorization::Condition;
-use encoding::yaml;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -66,11 +65,7 @@ struct MatchCondition {
     expression: String,
 }
 
-pub(super) fn parse(content: &[u8]) -> Result<Chain, String> {
-    let (value, repeated) = yaml::parse(content)?;
-    if !repeated.is_empty() {
-        return Err(repeated.join(", "));
-    }
+pub(super) fn parse(value: &serde_json::Value) -> Result<Chain, String> {
     let file = File::deserialize(value).map_err(|error| error.to_string())?;
     one_of("apiVersion", &file.api_version, &API_VERSIONS)?;
     one_of("kind", &file.kind, &["AuthorizationConfiguration"])?;
@@ -235,7 +230,9 @@ mod tests {
             ("timeout", "timeOut", "unknown field `timeOut`"),
             ("kind: A", "kind: B", "kind"),
         ] {
-            let error = parse(valid.replacen(from, to, 1).as_bytes()).err().unwrap();
+            let (document, _) =
+                encoding::yaml::parse(valid.replacen(from, to, 1).as_bytes()).unwrap();
+            let error = parse(&document).err().unwrap();
             assert!(error.starts_with(expected), "{error}");
         }
     }

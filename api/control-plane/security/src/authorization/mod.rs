@@ -1,20 +1,16 @@
-//! Builds the chain of authorizers from the flags, or from an AuthorizationConfiguration that is reloaded when it changes.
+//! Builds the chain of authorizers from a list of modes, or from an AuthorizationConfiguration.
 
 mod file;
 
-use super::reload::Reloaded;
 use super::remote::Remote;
-use crate::config::AuthorizationConfig;
 use apiserver::authorizers::webhook::{ReviewClient, Settings, Webhook};
-use apiserver::authorizers::{Authorizer, Authorizers, Chain};
+use apiserver::authorizers::{Authorizer, Chain};
 use async_trait::async_trait;
 use bytes::Bytes;
+use settings::table;
 use std::collections::BTreeSet;
-use std::mem::discriminant;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::AbortHandle;
 
 /// Kubernetes' defaults. The timeout is also the longest that can be configured.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,61 +18,50 @@ const AUTHORIZED_TTL: Duration = Duration::from_secs(300);
 const UNAUTHORIZED_TTL: Duration = Duration::from_secs(30);
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
-pub(super) fn start(
-    config: &AuthorizationConfig,
-    background: &mut Vec<AbortHandle>,
-) -> Result<Authorizers, String> {
-    let Some(path) = &config.file else {
-        let chain = Arc::new(from_flags(config)?);
-        return Ok(Authorizers::new(Box::new(move || chain.clone())));
-    };
-    let mut first = None;
-    let reloaded = Reloaded::start(path, background, move |content| {
-        let chain = file::parse(content)?;
-        let built_in = chain
-            .0
-            .iter()
-            .filter(|one| !matches!(one, Authorizer::Webhook(_)));
-        let types = Vec::from_iter(built_in.map(discriminant));
-        let first = first.get_or_insert_with(|| types.clone());
-        if types.len() == first.len() && types.iter().all(|one| first.contains(one)) {
-            Ok(chain)
-        } else {
-            Err("authorizers: only webhooks can be added or removed without a restart".into())
+/// An error names the flag and the field.
+pub(super) fn chain(settings: &settings::Settings) -> Result<Chain, String> {
+    match settings.get(&table::AUTHORIZATION_CONFIG) {
+        Some(document) => {
+            file::parse(document).map_err(|why| format!("--authorization-config: {why}"))
         }
-    })?;
-    Ok(Authorizers::new(Box::new(move || reloaded.current())))
+        None => from_modes(settings),
+    }
 }
 
-fn from_flags(config: &AuthorizationConfig) -> Result<Chain, String> {
-    let mut modes = Vec::from_iter(config.modes.iter().map(String::as_str));
+fn from_modes(values: &settings::Settings) -> Result<Chain, String> {
+    let (listed, webhook_file) = (
+        values.list(&table::AUTHORIZATION_MODE),
+        values.path(&table::ACCESS_WEBHOOK_FILE),
+    );
+    let mut modes = Vec::from_iter(listed.iter().map(String::as_str));
     if modes.is_empty() {
         modes.extend(["Node", "RBAC"]);
-        modes.extend(config.webhook_file.as_ref().map(|_| "Webhook"));
+        modes.extend(webhook_file.as_ref().map(|_| "Webhook"));
     }
-    if config.webhook_file.is_some() != modes.contains(&"Webhook") {
+    if webhook_file.is_some() != modes.contains(&"Webhook") {
         return Err("--authorization-webhook-config-file and Webhook in --authorization-mode need each other".into());
     }
+
     let mut seen = BTreeSet::new();
-    let chain = modes
-        .into_iter()
-        .map(|mode| match (mode, &config.webhook_file) {
-            _ if !seen.insert(mode) => Err(format!("--authorization-mode: {mode} is listed twice")),
-            ("Webhook", Some(kubeconfig)) => {
-                let settings = Settings {
-                    name: "default".into(),
-                    version: config.webhook_version.clone().unwrap_or("v1beta1".into()),
-                    timeout: TIMEOUT,
-                    authorized_ttl: config.authorized_ttl.unwrap_or(AUTHORIZED_TTL),
-                    unauthorized_ttl: config.unauthorized_ttl.unwrap_or(UNAUTHORIZED_TTL),
-                    denies_on_failure: false,
-                    conditions: Vec::new(),
-                };
-                webhook(settings, kubeconfig)
-                    .map_err(|why| format!("--authorization-webhook-config-file: {why}"))
-            }
-            _ => built_in(mode).map_err(|why| format!("--authorization-mode: {why}")),
-        });
+    let chain = modes.into_iter().map(|mode| match (mode, &webhook_file) {
+        _ if !seen.insert(mode) => Err(format!("--authorization-mode: {mode} is listed twice")),
+        ("Webhook", Some(kubeconfig)) => {
+            let settings = Settings {
+                name: "default".into(),
+                version: values
+                    .text(&table::ACCESS_WEBHOOK_VERSION)
+                    .unwrap_or_default(),
+                timeout: TIMEOUT,
+                authorized_ttl: values.duration(&table::AUTHORIZED_TTL),
+                unauthorized_ttl: values.duration(&table::UNAUTHORIZED_TTL),
+                denies_on_failure: false,
+                conditions: Vec::new(),
+            };
+            webhook(settings, kubeconfig)
+                .map_err(|why| format!("--authorization-webhook-config-file: {why}"))
+        }
+        _ => built_in(mode).map_err(|why| format!("--authorization-mode: {why}")),
+    });
     chain.collect::<Result<_, _>>().map(Chain)
 }
 

@@ -1,19 +1,8 @@
 //! The settings of the audit log.
 
+use settings::{Settings, table};
 use std::path::PathBuf;
 use std::time::Duration;
-
-#[derive(Clone, Debug, Default)]
-pub struct AuditConfig {
-    /// Without one, only refused requests are recorded.
-    pub policy_file: Option<PathBuf>,
-    pub log: Option<AuditLogConfig>,
-    pub webhook: Option<AuditWebhookConfig>,
-    /// History records no reads of Secrets, connections to pods or issued tokens.
-    pub no_access_history: bool,
-    /// The record of an exec has the whole command.
-    pub exec_arguments: bool,
-}
 
 #[derive(Clone, Debug)]
 pub struct AuditLogConfig {
@@ -37,4 +26,28 @@ pub struct AuditWebhookConfig {
     pub batch_wait: Duration,
     /// Before the first retry. It doubles for each further one.
     pub initial_backoff: Duration,
+}
+
+impl AuditLogConfig {
+    pub(crate) fn of(settings: &Settings) -> Option<Self> {
+        let max_backups = settings.count(&table::AUDIT_LOG_MAX_BACKUP) as usize;
+        Some(Self {
+            path: settings.path(&table::AUDIT_LOG_PATH)?,
+            max_bytes: settings.count(&table::AUDIT_LOG_MAX_SIZE) << 20,
+            max_age: Some(settings.duration(&table::AUDIT_LOG_MAX_AGE)).filter(|it| !it.is_zero()),
+            max_backups: Some(max_backups).filter(|count| *count > 0),
+        })
+    }
+}
+
+impl AuditWebhookConfig {
+    pub(crate) fn of(settings: &Settings) -> Option<Self> {
+        Some(Self {
+            kubeconfig: settings.path(&table::AUDIT_WEBHOOK_FILE)?,
+            buffer_events: settings.count(&table::AUDIT_WEBHOOK_BUFFER) as usize,
+            batch_events: settings.count(&table::AUDIT_WEBHOOK_BATCH) as usize,
+            batch_wait: settings.duration(&table::AUDIT_WEBHOOK_WAIT),
+            initial_backoff: settings.duration(&table::AUDIT_WEBHOOK_BACKOFF),
+        })
+    }
 }

@@ -32,7 +32,8 @@ impl Routes for DiscoveryRoutes {
 }
 
 async fn serve(call: &RequestContext, accounts: &ServiceAccounts) -> Result<Reply, StatusError> {
-    let (settings, issuer) = (accounts.settings(), accounts.settings().issuer());
+    let settings = &accounts.settings();
+    let issuer = settings.issuer();
     // OpenID allows no other issuer.
     let is_url = issuer.starts_with("https://") && !issuer.contains(['?', '#']);
     let reply = match (call.info.verb, call.info.path.trim_end_matches('/')) {

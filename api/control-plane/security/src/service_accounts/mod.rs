@@ -7,10 +7,9 @@ mod token_secrets;
 pub use discovery::DiscoveryRoutes;
 pub use key_routes::KeyRoutes;
 
-use crate::config::SecurityConfig;
-use apiserver::Security;
 use apiserver::registry::Registry;
-use apiserver::service_accounts::{ServiceAccounts, keys};
+use apiserver::service_accounts::{ServiceAccounts, TokenSettings, keys};
+use settings::{Settings, table};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,17 +19,24 @@ use tokio::time::{Instant, sleep};
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Puts the authenticator first in the chain.
+pub(super) fn token_settings(settings: &Settings) -> TokenSettings {
+    TokenSettings {
+        issuers: settings.list(&table::TOKEN_ISSUER),
+        api_audiences: settings.list(&table::API_AUDIENCES),
+        jwks_uri: settings.text(&table::JWKS_URI),
+        max_expiration_s: settings.limit_s(&table::MAX_TOKEN_EXPIRATION),
+    }
+}
+
+/// `settings` must be there before the first token is written into a Secret.
 pub(super) fn start(
-    config: &SecurityConfig,
+    settings: &Settings,
     data_dir: &Path,
     registry: &Registry,
-    security: &mut Security,
     background: &mut Vec<AbortHandle>,
-) {
-    let settings = config.service_accounts.clone();
-    let accounts = ServiceAccounts::new(registry.clone(), settings, data_dir);
-    let accounts = Arc::new(accounts);
+) -> Arc<ServiceAccounts> {
+    let accounts = Arc::new(ServiceAccounts::new(registry.clone(), data_dir));
+    accounts.set_settings(token_settings(settings));
     background.extend([
         tasks::spawn("token-key", keep_key_published(accounts.clone())),
         apiserver::control_loop::spawn(
@@ -38,8 +44,7 @@ pub(super) fn start(
             token_secrets::TokenSecrets::new(accounts.clone()),
         ),
     ]);
-    security.tokens.insert(0, accounts.clone());
-    security.service_accounts = Some(accounts);
+    accounts
 }
 
 /// Once any server has a key, each publishes its own without waiting for a request, so that a copy of the key set is complete.

@@ -42,9 +42,7 @@ pub struct Signers {
     pub api: Api,
     pub trust: CurrentTrust,
     pub connections: Connections,
-    /// The longest lifetime of a certificate, in seconds.
-    pub duration_s: u64,
-    pub has_load_balancer: bool,
+    pub settings: tokio::sync::watch::Receiver<std::sync::Arc<settings::Settings>>,
 }
 
 impl Signers {
@@ -78,7 +76,11 @@ impl Signers {
         let authority = self.trust.borrow().authority.clone();
         let authority = authority.ok_or("this server has no CA key")?;
         let mut request = object.to_value();
-        let (now, duration_s) = (revocations.time_of_issue(replica), self.duration_s);
+        let duration = self
+            .settings
+            .borrow()
+            .duration(&settings::table::SIGNING_DURATION);
+        let (now, duration_s) = (revocations.time_of_issue(replica), duration.as_secs());
         let mut signed =
             policy::ensure_unrevoked(&request["spec"], object.stamps.created, &revocations)
                 .and_then(|()| signer.sign(&request["spec"], &authority, duration_s, now));

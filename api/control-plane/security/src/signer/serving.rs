@@ -117,7 +117,11 @@ impl Signers {
     async fn owners(&self) -> Owners {
         let replica = self.api.registry().replica();
         let members = peer_certificates::ask_all(replica, &self.trust).await;
-        let mut owners = seams::blocking(|| Owners::read(&replica.view(), self.has_load_balancer));
+        let has_load_balancer = !self
+            .settings
+            .borrow()
+            .is_on(&settings::table::NO_LOAD_BALANCER);
+        let mut owners = seams::blocking(|| Owners::read(&replica.view(), has_load_balancer));
         let certificates = members
             .iter()
             .filter_map(|member| member.report()?.certificate.as_ref());

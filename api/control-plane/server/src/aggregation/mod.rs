@@ -6,6 +6,8 @@ mod collector;
 mod credentials;
 mod trust;
 
+pub(crate) use credentials::check_files;
+
 use crate::config::Config;
 use apiserver::aggregator::{ServiceConnector, ServiceReference};
 use apiserver::node_streams::NodeStreams;
@@ -21,6 +23,7 @@ use tokio::task::AbortHandle;
 /// Connects to nothing in a fork. An error names the file at fault.
 pub(crate) fn start(
     config: &Config,
+    settings: tokio::sync::watch::Receiver<Arc<settings::Settings>>,
     api: &Api,
     nodes: Arc<dyn NodeStreams>,
     background: &mut Vec<AbortHandle>,
@@ -34,7 +37,7 @@ pub(crate) fn start(
     if !registry.may_call_out() {
         return Ok(());
     }
-    let credentials = Arc::new(Credentials::load(config)?);
+    let credentials = Arc::new(Credentials::load(config, settings)?);
     api.aggregator().set_connector(Arc::new(Connector {
         replica: registry.replica().clone(),
         nodes,

@@ -14,6 +14,7 @@ use eventstore::{Intent, Key, View};
 use security::{https, tls};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use settings::table::{FRONT_PROXY_CA, FRONT_PROXY_NAMES};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -118,13 +119,14 @@ fn own_trust(config: &Config, credentials: &Credentials) -> Option<Trust> {
         proxy_cas: BTreeSet::new(),
         proxy_names: [tls::client_certificate(chain.first()?)?.common_name].into(),
     };
-    if let Credentials::Own(own) = credentials {
-        trust.proxy_cas = encoded(own.ca.as_bytes());
+    if let Some(ca) = credentials.own_ca() {
+        trust.proxy_cas = encoded(ca.as_bytes());
     }
-    if let Some(front_proxy) = &config.security.authentication.front_proxy {
-        let cas = read(&front_proxy.ca).filter(|cas| cas.is_disjoint(&trust.client_cas))?;
+    let settings = credentials.settings();
+    if let Some(ca) = settings.path(&FRONT_PROXY_CA) {
+        let cas = read(&ca).filter(|cas| cas.is_disjoint(&trust.client_cas))?;
         trust.proxy_cas.extend(cas);
-        trust.proxy_names.extend(front_proxy.allowed_names.clone());
+        trust.proxy_names.extend(settings.list(&FRONT_PROXY_NAMES));
     }
     Some(trust)
 }

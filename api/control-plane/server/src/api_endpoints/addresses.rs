@@ -40,8 +40,8 @@ struct Name {
 }
 
 impl Resolver {
-    pub fn new(config: &Config) -> Self {
-        let service_network = config.service_cidr.split('/').next();
+    pub fn new(config: &Config, service_cidr: &str) -> Self {
+        let service_network = service_cidr.split('/').next();
         Self {
             loopback: Loopback {
                 pod_facing_ip: config.pod_facing_ip,

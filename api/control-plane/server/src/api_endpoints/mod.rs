@@ -6,6 +6,7 @@ mod addresses;
 mod legacy;
 mod slices;
 
+use crate::cluster_settings::InForce;
 use crate::config::Config;
 use addresses::Resolver;
 use apiserver::control_loop::{ControlLoop, RunsOn, Schedule};
@@ -26,13 +27,15 @@ const MOST_LAG: u64 = 20_000;
 pub struct ApiEndpoints {
     registry: Registry,
     resolver: Resolver,
+    in_force: InForce,
 }
 
 impl ApiEndpoints {
-    pub fn new(registry: &Registry, config: &Config) -> Self {
+    pub fn new(registry: &Registry, config: &Config, in_force: &InForce) -> Self {
         Self {
             registry: registry.clone(),
-            resolver: Resolver::new(config),
+            resolver: Resolver::new(config, &in_force.values().service_cidr()),
+            in_force: in_force.clone(),
         }
     }
 }
@@ -50,7 +53,8 @@ impl ControlLoop for ApiEndpoints {
 
     async fn pass(&mut self, _: View, _: bool) -> Duration {
         let (registry, ipv6) = (&self.registry, self.resolver.is_ipv6());
-        let Some(servers) = servers(registry.replica(), &mut self.resolver).await else {
+        let Some(servers) = servers(registry.replica(), &mut self.resolver, &self.in_force).await
+        else {
             return CHECK_EVERY;
         };
         let mut planner = |view: &View| {
@@ -70,7 +74,11 @@ impl ControlLoop for ApiEndpoints {
 }
 
 /// None: this server does not lead a founded cluster with a majority, or has not looked up every name yet.
-async fn servers(replica: &Replica, resolver: &mut Resolver) -> Option<Servers> {
+async fn servers(
+    replica: &Replica,
+    resolver: &mut Resolver,
+    in_force: &InForce,
+) -> Option<Servers> {
     let replication_status = replica.node().settled_replication_status().await?;
     replica
         .view()
@@ -83,6 +91,7 @@ async fn servers(replica: &Replica, resolver: &mut Resolver) -> Option<Servers> 
         member.answers
             && member.lag(replication_status.last_log) <= MOST_LAG
             && !diverged.contains(&member.name)
+            && !in_force.is_refusing(&member.name)
     };
     let advertised = replication_status
         .members

@@ -1,7 +1,6 @@
 //! The cluster-scoped objects that every cluster has. Those that are missing are created in one event; the others are left as they are,
 //! except that the default ServiceCIDR gains a second IP family when the servers do.
 
-use crate::config::Config;
 use admission::write::Write;
 use apiserver::registry::{Plan, Registry, WriteError};
 use apiserver::server_write;
@@ -17,17 +16,17 @@ use types::error::StatusError;
 use types::json::{items, text};
 use types::write::Operation;
 
-/// Each source gives objects of built-in kinds, with `apiVersion` and `kind`.
-const SOURCES: &[fn(&Config) -> Vec<Value>] = &[
+/// Each source gives objects of built-in kinds, with `apiVersion` and `kind`. It takes the Service ranges.
+const SOURCES: &[fn(&str) -> Vec<Value>] = &[
     |_| SYSTEM_CLASSES.iter().map(SystemClass::to_object).collect(),
-    |config| vec![service_cidr(&config.service_cidr)],
+    |ranges| vec![service_cidr(ranges)],
     |_| flowcontrol::defaults::objects(),
     |_| apiregistration::local::objects(),
     |_| vec![configuration::definition()],
 ];
 
-pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), WriteError> {
-    let objects = SOURCES.iter().flat_map(|source| source(config));
+pub(super) async fn ensure(registry: &Registry, ranges: &str) -> Result<(), WriteError> {
+    let objects = SOURCES.iter().flat_map(|source| source(ranges));
     let creates: Result<Vec<Write>, _> = objects.map(create).collect();
     let creates = creates.map_err(WriteError::Refused)?;
     let mut planner = |view: &View| {
@@ -37,7 +36,7 @@ pub(super) async fn ensure(registry: &Registry, config: &Config) -> Result<(), W
         Ok(Plan::new(Intent::Create, missing.cloned().collect()))
     };
     server_write::objects(registry, &mut planner).await?;
-    extend_service_cidr(registry, &config.service_cidr).await
+    extend_service_cidr(registry, ranges).await
 }
 
 /// A stored range that differs from the flag's is immutable, so this write is refused and the caller logs why.

@@ -27,6 +27,8 @@ use nodes::Hub;
 use propose::Proposer;
 use reconcilers::{Config, Reconcilers, ServedKind, World};
 use security::authority::Trust;
+use settings::Settings;
+use settings::table::{NO_LOAD_BALANCER, NODE_GRACE};
 use std::sync::Arc;
 use std::time::Duration;
 use term::{Shared, Term};
@@ -58,13 +60,13 @@ type Borrowers = tokio::sync::mpsc::Receiver<tokio::sync::oneshot::Sender<World>
 struct ControllerLoop {
     collector: readings::Collector,
     deaths: DeathRecorder,
-    trust: watch::Receiver<Arc<Trust>>,
+    sources: Sources,
     /// Those whose threads still hang.
     hangs: Vec<thread::Hang>,
     borrowers: Borrowers,
     wakeups: replica::Wakeups,
     shared: Shared,
-    /// From this server's flags and catalog. Rounds never read it, only what is stored.
+    /// From this server's settings and catalog. Rounds never read it, only what is stored.
     wanted: Config,
     world: World,
     /// The end of a `FOLLOWER_PAUSE`.
@@ -75,34 +77,48 @@ struct ControllerLoop {
     configured_term: Option<u64>,
 }
 
-/// The reconcilers' part of a server's configuration.
-pub(crate) fn reconciler_config(server: &crate::Config, root_ca_pem: String) -> Config {
-    let mut config = Config {
-        node_grace_ms: server.node_grace_s as i64 * 1000,
-        root_ca_pem,
-        load_balancer: server.load_balancer,
-        server_port: Some(server.listen.port()),
-        ..Config::default()
-    };
-    config.set_ranges(&server.cluster_cidr, &server.service_cidr);
-    config
+/// What the reconcilers' configuration follows.
+pub struct Sources {
+    pub trust: watch::Receiver<Arc<Trust>>,
+    pub settings: watch::Receiver<Arc<Settings>>,
+    /// The port that the server listens on.
+    pub port: u16,
+}
+
+impl Sources {
+    fn has_changed(&self) -> bool {
+        self.trust.has_changed().unwrap_or(false) || self.settings.has_changed().unwrap_or(false)
+    }
+
+    fn config(&mut self, kinds: Vec<ServedKind>) -> Config {
+        let settings = self.settings.borrow_and_update().clone();
+        let mut config = Config {
+            node_grace_ms: settings.duration(&NODE_GRACE).as_millis() as i64,
+            root_ca_pem: self.trust.borrow_and_update().ca_pem.clone(),
+            load_balancer: !settings.is_on(&NO_LOAD_BALANCER),
+            server_port: Some(self.port),
+            kinds,
+            ..Config::default()
+        };
+        config.set_ranges(&settings.cluster_cidr(), &settings.service_cidr());
+        config
+    }
 }
 
 /// Runs until the task is aborted.
 pub async fn run(
     hub: Hub,
     api: Api,
-    mut config: Config,
+    mut sources: Sources,
     broken: BrokenDecisions,
     deaths: DeathRecorder,
-    trust: watch::Receiver<Arc<Trust>>,
     (metrics, borrowers): (LoopMetrics, Borrowers),
 ) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
     let collector = readings::Collector::new(hub, api);
     // The reconcilers read the custom kinds from their definitions.
     let catalog = registry.catalogs().base();
-    config.kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {
+    let kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {
         api_version: kind.api_version(),
         kind: kind.kind.clone(),
         namespaced: kind.namespaced,
@@ -111,7 +127,7 @@ pub async fn run(
     let replica = registry.replica().clone();
     let this = ControllerLoop {
         world: supervisor::world_of(eventstore::State::default().view()),
-        wanted: config,
+        wanted: sources.config(kinds),
         borrowers,
         wakeups: replica.wakeups(POLL_INTERVAL),
         term: None,
@@ -129,7 +145,7 @@ pub async fn run(
         },
         collector,
         deaths,
-        trust,
+        sources,
         hangs: Vec::new(),
     };
     this.supervise().await
@@ -142,10 +158,7 @@ impl ControllerLoop {
         let mut events = self.rebuild()?;
         loop {
             self.wait(&mut events).await?;
-            if self.trust.has_changed().unwrap_or(false) {
-                let trust = self.trust.borrow_and_update().clone();
-                self.set_root_ca(&trust.ca_pem);
-            }
+            self.follow_sources();
             if !self.deaths.record(&replica).await {
                 continue;
             }
@@ -232,9 +245,13 @@ impl ControllerLoop {
     }
 
     /// A leader then stores its configuration and starts its controllers again, as at the start of its term.
-    fn set_root_ca(&mut self, pem: &str) {
-        if self.wanted.root_ca_pem != pem {
-            pem.clone_into(&mut self.wanted.root_ca_pem);
+    fn follow_sources(&mut self) {
+        if !self.sources.has_changed() {
+            return;
+        }
+        let wanted = self.sources.config(self.wanted.kinds.clone());
+        if wanted != self.wanted {
+            self.wanted = wanted;
             self.term = None;
         }
     }
@@ -259,7 +276,7 @@ impl ControllerLoop {
         if replica.node().stamp_ms().await.is_none() {
             return;
         }
-        // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is until `set_root_ca`.
+        // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is until `follow_sources`.
         let stored = view.get(&World::config_key());
         let differs = stored.and_then(|stored| Config::read(stored)).as_ref() != Some(&self.wanted);
         // The heartbeat monitor gives nodes a fresh grace period from the configuration's revision on.

@@ -6,7 +6,6 @@ use super::connection::Client;
 use super::{Drain, Listener, browser, sign_in};
 use crate::log::{self, Log};
 use apiserver::Api;
-use apiserver::console::Pages;
 use apiserver::response::Body;
 use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode, header};
@@ -15,9 +14,9 @@ use hyper::body::Incoming;
 use nodes::{AgentIdentity, Hub};
 use raft_grpc::{PEER_PATH_PREFIX, PeerService};
 use replica::Replica;
+use security::Frontend;
 use security::authority::SERVERS_GROUP;
 use security::revocation::Connections;
-use security::sign_in::SignIn;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tower::ServiceExt;
@@ -28,8 +27,7 @@ const AGENTS_PATH_PREFIX: &str = "/reckon.agent.v1.Agents/";
 pub(crate) struct Services {
     pub replica: Replica,
     pub api: Api,
-    pub console: Option<Arc<dyn Pages>>,
-    pub sign_in: Option<Arc<SignIn>>,
+    pub frontend: tokio::sync::watch::Receiver<Arc<Frontend>>,
     pub hub: Hub,
     pub log: Log,
     pub peers: PeerService,
@@ -50,12 +48,13 @@ pub(super) fn route(
         RequestBody::around(request, pass, timeout)
     };
 
-    if let Some(provider) = &services.sign_in
+    let frontend = services.frontend.borrow().clone();
+    if let Some(provider) = &frontend.sign_in
         && request.uri().path() == sign_in::PATH
     {
         return Box::pin(sign_in::respond(provider.clone(), bounded(request, true)));
     }
-    if let Some(response) = browser::respond(services.console.as_deref(), caller, &request) {
+    if let Some(response) = browser::respond(frontend.console.as_deref(), caller, &request) {
         return Box::pin(std::future::ready(response));
     }
 

@@ -25,6 +25,12 @@ pub(super) async fn create(
     let asked: CertificateRequest = body(call)?;
     validate(&asked).map_err(StatusError::bad_request)?;
     let CertificateRequest { user, groups, .. } = &asked;
+    if groups
+        .iter()
+        .any(|group| group == types::access::User::MASTERS)
+    {
+        apiserver::filters::settings::require_master(call, "issue a certificate of that group")?;
+    }
     // A certificate is a lasting impersonation.
     let names = groups.iter().map(|group| ("groups", group));
     for (resource, name) in names.chain([("users", user)]).collect::<Vec<_>>() {

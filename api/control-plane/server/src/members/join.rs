@@ -123,6 +123,7 @@ fn join_response(
     record: &Record,
     signed: Option<Signed>,
 ) -> JoinedServer {
+    let stored = settings.in_force.stored();
     JoinedServer {
         id: record.id,
         name: record.name.clone(),
@@ -130,7 +131,8 @@ fn join_response(
         cluster: call.replica().node().cluster().to_owned(),
         certificate: signed.map(|signed| signed.certificate_pem),
         authority: Some(settings.ca_pem()),
-        flags: Some(settings.flags.clone()),
+        flags: Some(settings.in_force.join_flags()),
+        settings: stored.map(|it| serde_json::json!(it)),
         ..JoinedServer::default()
     }
 }
@@ -239,9 +241,9 @@ fn sign(
         .address
         .rsplit_once(':')
         .unwrap_or((&record.address, ""));
-    let virtual_ip = settings.virtual_address.map(|it| it.ip().to_string());
+    let names = settings.in_force.values().served_names();
     let mut hosts = vec![host.trim_matches(['[', ']'])];
-    hosts.extend(virtual_ip.as_deref());
+    hosts.extend(names.iter().map(String::as_str));
     authority
         .sign_server(
             request,

@@ -14,6 +14,7 @@ mod upgrade;
 pub(crate) mod write;
 
 use apiserver::Routes;
+use apiserver::filters::settings::require_master;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use archive::recovery_key::Holders;
@@ -104,7 +105,7 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
         ("get", ["revocations"]) => revocations::list(call, settings).await,
         ("create", ["revocations"]) => revocations::create(call, settings).await,
         ("get", ["upgrade"]) => Ok(upgrade::status(call).await),
-        ("create", ["upgrade", "finish"]) => upgrade::finish(call).await,
+        ("create", ["upgrade", "finish"]) => upgrade::finish(call, &settings.in_force).await,
         (
             _,
             ["ca" | "join" | "members" | "servers" | "tokens" | "certificates" | "revocations"]
@@ -271,6 +272,7 @@ async fn history(call: &RequestContext, text: &str) -> Result<Reply, StatusError
 
 async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
     let asked: MemberRequest = body(call)?;
+    require_master(call, "add a server")?;
     validate_name(&asked.name)?;
     validate_address(&asked.address)?;
     let replica = call.replica();
@@ -329,7 +331,7 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
             expires: eventstore::Time::from_ms(expires_ms).to_string(),
             servers,
             signs: settings.trust.borrow().authority.is_some(),
-            flags: Some(settings.flags.clone()),
+            flags: Some(settings.in_force.join_flags()),
         },
     ))
 }
@@ -391,7 +393,7 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
         let outdated = log_version::outdated(replica, &peer).await;
         return Err(conflict(outdated.unwrap_or(why)));
     }
-    log_version::check_supported(replica, &peer)
+    replica::promotion::check(replica, &peer)
         .await
         .map_err(conflict)?;
     act(

@@ -1,5 +1,6 @@
 //! The parts of a server that the routes for members, joins and certificates need.
 
+use crate::cluster_settings::InForce;
 use apiserver::secrets::KeyFile;
 use archive::recovery_key::Keeper;
 use protocol::Voter;
@@ -14,12 +15,12 @@ const VIRTUAL_IP_NAME: &str = "reckon";
 pub(crate) struct Settings {
     pub trust: CurrentTrust,
     pub connections: Connections,
-    /// The flags with which a joining server behaves like this one.
-    pub flags: Vec<String>,
+    pub in_force: InForce,
     pub secrets_key_file: Option<KeyFile>,
     /// It knows which servers have the keys. None in the simulation.
     pub keeper: Option<Arc<Keeper>>,
-    pub virtual_address: Option<SocketAddr>,
+    /// The port of the virtual IP.
+    pub port: u16,
 }
 
 impl Settings {
@@ -30,9 +31,9 @@ impl Settings {
 
     /// The addresses for a kubeconfig or a join: the virtual IP, if there is one, and then the voters.
     pub fn endpoints(&self, voters: Vec<Voter>) -> Vec<Voter> {
-        let first = self.virtual_address.map(|address| Voter {
+        let first = self.in_force.values().virtual_ip().map(|ip| Voter {
             name: VIRTUAL_IP_NAME.to_owned(),
-            url: format!("https://{address}"),
+            url: format!("https://{}", SocketAddr::new(ip, self.port)),
         });
         first.into_iter().chain(voters).collect()
     }

@@ -4,6 +4,7 @@
 //! digest of the secret, so every server can check a token and no backup reveals one.
 
 use super::{Settings, body, certificates, conflict, forbidden, servers};
+use apiserver::filters::settings::require_master;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use apiserver::server_write;
@@ -117,6 +118,9 @@ pub(super) async fn create(
     settings: &Settings,
 ) -> Result<Reply, StatusError> {
     let TokenRequest { role, ttl_seconds } = body(call)?;
+    if role == TokenRole::Server {
+        require_master(call, "create a server token")?;
+    }
     let replica = call.replica();
     // A token is of no use in a cluster where nobody signs.
     certificates::authority(call, settings)?;
@@ -154,7 +158,7 @@ pub(super) async fn create(
         info: token.describe(),
         token: format!("{}.{secret}.{pin}", token.id),
         servers: settings.endpoints(servers(replica)),
-        flags: settings.flags.clone(),
+        flags: settings.in_force.join_flags(),
     };
     Ok(Reply::json(201, &answer))
 }

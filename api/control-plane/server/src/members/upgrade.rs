@@ -1,9 +1,10 @@
 //! `/reckon/v1/upgrade`: reports which format level each member supports, and raises the level on an administrator's request.
 
 use super::{builds, conflict};
+use crate::cluster_settings::{InForce, exchange};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
-use eventstore::Rejection;
+use eventstore::{Rejection, VERSION_CLUSTER_SETTINGS};
 use futures::future::join_all;
 use protocol::{Build, FinishedUpgrade, UpgradeServer, UpgradeStatus};
 use raft::Member;
@@ -38,7 +39,10 @@ pub(super) async fn status(call: &RequestContext) -> Reply {
 }
 
 /// Agents do not read the log, so their versions do not matter here.
-pub(super) async fn finish(call: &RequestContext) -> Result<Reply, StatusError> {
+pub(super) async fn finish(
+    call: &RequestContext,
+    in_force: &InForce,
+) -> Result<Reply, StatusError> {
     if !call.body.is_empty() {
         return Err(StatusError::bad_request(
             "this request takes no body".to_owned(),
@@ -49,6 +53,17 @@ pub(super) async fn finish(call: &RequestContext) -> Result<Reply, StatusError> 
     let previous_level = view.map_err(|error| unavailable(&error))?.level;
     let members = log_version::survey(replica).await;
     let level = target_level(previous_level, &members).map_err(conflict)?;
+    if previous_level < VERSION_CLUSTER_SETTINGS && level >= VERSION_CLUSTER_SETTINGS {
+        let refusal = |why| {
+            conflict(format!(
+                "cannot raise the format level from {previous_level} to {level}: {why}"
+            ))
+        };
+        exchange::check_alike(replica, in_force)
+            .await
+            .map_err(refusal)?;
+    }
+
     let mut revision = None;
     if level > previous_level {
         let (mut request, draft) = (call.request(), log_version::draft(level));

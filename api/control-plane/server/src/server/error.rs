@@ -21,6 +21,8 @@ pub enum RunError {
     #[error("{0}")]
     Configuration(String),
     #[error(transparent)]
+    Flag(#[from] settings::FlagError),
+    #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
     Start(#[from] StartError),
@@ -53,6 +55,7 @@ impl RunError {
             Self::Start(StartError::Damaged { .. }) | Self::Damaged { .. } => true,
             Self::Listen { .. }
             | Self::Configuration(_)
+            | Self::Flag(_)
             | Self::Tls(_)
             | Self::Thread(_)
             | Self::Removed(_)

@@ -2,6 +2,8 @@
 
 use super::RunError;
 use crate::certificates::Certificates;
+use crate::cluster_settings::exchange::Exchange;
+use crate::cluster_settings::{Applier, InForce, OverrideMetrics, archiving};
 use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError, LoopMetrics};
 use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
@@ -11,7 +13,7 @@ use crate::{Config, bootstrap, recoverability};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::registry::mirror::Origin;
-use apiserver::{Api, Extensions, Settings};
+use apiserver::{Api, Extensions, ReadinessCheck, Security, Settings, control_loop};
 use futures::future::BoxFuture;
 use history::HistoryRoutes;
 use nodes::Hub;
@@ -29,8 +31,9 @@ use security::peer_certificates;
 use security::revocation::Connections;
 use security::service_accounts::{DiscoveryRoutes, KeyRoutes};
 use security::tls::TlsError;
+use settings::table::{ARCHIVE, NODE_GRACE, NOT_READY_TOLERATION};
 use std::sync::Arc;
-use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 
 /// A server's parts, without a listener: what the simulation starts too.
@@ -40,6 +43,8 @@ pub struct Parts {
     pub api: Api,
     pub(super) trust: CurrentTrust,
     pub(super) connections: Connections,
+    pub(super) in_force: InForce,
+    pub(super) frontend: watch::Receiver<Arc<security::Frontend>>,
     /// The state of the archive, if there is one.
     pub archiving: archive::SharedStatus,
     /// The decisions that the controller loop has set aside.
@@ -80,9 +85,31 @@ impl Parts {
         let mut background = Vec::new();
         let core = Core::start(config, seams, &root_ca_pem, tamper, &mut background).await?;
 
+        let applier = Applier::start(
+            config,
+            &core.in_force,
+            &core.hub,
+            &root_ca_pem,
+            &mut background,
+        )
+        .map_err(RunError::Configuration)?;
+        let (security, frontend) = (applier.security.subscribe(), applier.frontend.subscribe());
+        background.extend([
+            control_loop::spawn(&core.replica, applier),
+            control_loop::spawn(&core.replica, Exchange::new(&core.in_force, &core.registry)),
+        ]);
+
         let (worlds, borrowers) = why::Worlds::channel(crate::plan::trial::sandbox);
         let loop_metrics = LoopMetrics::default();
-        let extensions = extensions(config, &core, worlds, &loop_metrics, &mut background).await?;
+        let extensions = extensions(
+            config,
+            &core,
+            security,
+            worlds,
+            &loop_metrics,
+            &mut background,
+        )
+        .await?;
         let api = start_api(config, &core, extensions, &mut background);
 
         let admission = start_succession(config, &core, &mut background);
@@ -90,10 +117,13 @@ impl Parts {
         let leading = tokio::spawn(controller_loop::run(
             core.hub.clone(),
             api.clone(),
-            controller_loop::reconciler_config(config, root_ca_pem),
+            controller_loop::Sources {
+                trust: core.trust.subscribe(),
+                settings: core.in_force.subscribe(),
+                port: config.listen.port(),
+            },
             core.broken.clone(),
             deaths,
-            core.trust.subscribe(),
             (loop_metrics, borrowers),
         ));
 
@@ -103,12 +133,19 @@ impl Parts {
             api,
             trust: core.trust,
             connections: core.connections,
+            in_force: core.in_force,
+            frontend,
             archiving: core.archiving,
             broken: core.broken,
             leading,
             admission,
             background,
         })
+    }
+
+    /// The settings that are in force on this server.
+    pub fn settings(&self) -> Arc<settings::Settings> {
+        self.in_force.values()
     }
 
     /// Drops its tasks where they stand, as a crash does. Must be called within a tokio runtime.
@@ -128,6 +165,7 @@ struct Core {
     has_run: bool,
     /// The changes of address that the cluster has yet to record.
     moved: Vec<moves::Move>,
+    in_force: InForce,
     registry: Registry,
     hub: Hub,
     trust: CurrentTrust,
@@ -146,32 +184,27 @@ impl Core {
         tamper: Option<Tamper>,
         background: &mut Vec<AbortHandle>,
     ) -> Result<Self, RunError> {
-        let plugins = security::admission_config::plugins(
-            &config.security,
-            config.default_not_ready_toleration_s,
-        )
-        .map_err(RunError::Configuration)?;
+        let before_start = config.settings.before_start()?;
         let moved = moves::read(&*seams.directory)?;
-        let (replica, has_run) = start_replica(config, seams, root_ca_pem, tamper).await?;
-
-        let registry = Registry::new(
-            replica.clone(),
-            Catalogs::new(replica.store().clone()),
-            plugins,
-            &config.service_cidr,
-        );
-        check_mode(config, &registry, &replica)?;
-
+        let (replica, has_run) =
+            start_replica(config, &before_start, seams, root_ca_pem, tamper).await?;
+        let in_force = InForce::at_start(config, &replica.view(), &before_start)?;
+        let values = in_force.values();
         let ranges = nodes::AddressRanges {
-            pods: config.cluster_cidr.clone(),
-            services: config.service_cidr.clone(),
+            pods: values.cluster_cidr(),
+            services: values.service_cidr(),
         };
-        let hub = Hub::start(
-            registry.clone(),
-            Duration::from_secs(config.node_grace_s),
-            ranges,
+
+        // The applier replaces them before the server takes a request.
+        let plugins = admission::plugins::Chain::builtin(
+            values.duration(&NOT_READY_TOLERATION).as_secs() as i64,
         );
-        let archiving = archive::initial_status(config.archive.as_deref());
+        let catalogs = Catalogs::new(replica.store().clone());
+        let registry = Registry::new(replica.clone(), catalogs, plugins, &ranges.services);
+        check_mode(config, &values, &registry, &replica)?;
+
+        let hub = Hub::start(registry.clone(), values.duration(&NODE_GRACE), ranges);
+        let archiving = archive::initial_status(values.text(&ARCHIVE).as_deref());
         history::retention::configure(&replica, config.retention, archiving.clone());
         Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
@@ -186,12 +219,14 @@ impl Core {
             chain_pem: Vec::new(),
         }));
         peer_certificates::listen(&replica, trust.clone());
-        let recovery = recoverability::start(config, &replica, &trust, &archiving, background);
+        let recovery =
+            recoverability::start(config, &in_force, &replica, &trust, &archiving, background);
 
         Ok(Self {
             replica,
             has_run,
             moved,
+            in_force,
             registry,
             hub,
             trust,
@@ -207,6 +242,7 @@ impl Core {
 async fn extensions(
     config: &Config,
     core: &Core,
+    security: watch::Receiver<Arc<Security>>,
     worlds: why::Worlds,
     loop_metrics: &LoopMetrics,
     background: &mut Vec<AbortHandle>,
@@ -225,15 +261,16 @@ async fn extensions(
         core.broken.clone(),
     );
 
-    let encryption = encryption::start(&config.security.encryption, registry, background);
+    let encryption = encryption::start(&config.encryption, registry, background);
     let encryption = encryption.await.map_err(RunError::Configuration)?;
-    let security = match config.mirror.as_ref().and_then(|it| it.delegation()) {
-        Some(delegation) => security::delegated::security(delegation, &config.security, background),
-        None => security::start(&config.security, &config.data_dir, registry, background),
+    let in_force = core.in_force.clone();
+    let has_settings = ReadinessCheck {
+        name: "settings",
+        fault: Arc::new(move |_| in_force.lacks()),
     };
 
     let mut extensions = Extensions {
-        security: security.map_err(RunError::Configuration)?,
+        security,
         node_streams: Arc::new(core.hub.clone()),
         routes: vec![
             Box::new(member_routes(config, core)),
@@ -242,11 +279,12 @@ async fn extensions(
             encryption,
             Box::new(CheckpointRoutes(config.identity_files())),
         ],
-        readiness: vec![bootstrap::readiness()],
+        readiness: vec![bootstrap::readiness(), has_settings],
         collectors: vec![
             Box::new(collector),
             Box::new(certificates),
             Box::new(loop_metrics.clone()),
+            Box::new(OverrideMetrics(core.in_force.clone())),
         ],
     };
     add_optional_extensions(config, core, &mut extensions, background)?;
@@ -258,14 +296,16 @@ fn member_routes(config: &Config, core: &Core) -> MemberRoutes {
         keeper: core.recovery.as_ref().map(|it| it.keeper.clone()),
         trust: core.trust.clone(),
         connections: core.connections.clone(),
-        flags: config.flags(),
-        virtual_address: config.virtual_address(),
-        secrets_key_file: config.security.encryption.key_file.clone(),
+        in_force: core.in_force.clone(),
+        port: config.listen.port(),
+        secrets_key_file: config.encryption.key_file.clone(),
     })
 }
 
 fn history_routes(core: &Core, worlds: why::Worlds, certificates: Certificates) -> HistoryRoutes {
+    let in_force = core.in_force.clone();
     HistoryRoutes {
+        settings_warnings: Box::new(move || in_force.warnings()),
         certificates: Box::new(move || certificates.list()),
         worlds,
         recovery: core.recovery.clone(),
@@ -285,14 +325,15 @@ fn add_optional_extensions(
         extensions.readiness.clear();
     }
 
-    if let Some(endpoint) = &config.security.encryption.kms_endpoint {
+    if let Some(endpoint) = &config.encryption.kms_endpoint {
         let client =
             KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Configuration)?;
         let health = KmsHealth::start(client, background);
         extensions.readiness.push(health.readiness());
     }
 
-    if let Some(accounts) = extensions.security.service_accounts.clone() {
+    let accounts = extensions.security.borrow().service_accounts.clone();
+    if let Some(accounts) = accounts {
         core.hub.set_service_accounts(accounts.clone());
         extensions.routes.push(Box::new(DiscoveryRoutes(accounts)));
         extensions.routes.push(Box::new(KeyRoutes));
@@ -328,7 +369,7 @@ fn start_succession(
     core: &Core,
     background: &mut Vec<AbortHandle>,
 ) -> JoinHandle<Result<(), String>> {
-    let succession = Succession::new(&core.hub, config);
+    let succession = Succession::new(&core.hub, config, &core.in_force);
     let admission = tokio::spawn(succession.clone().admit(core.has_run));
     background.push(admission.abort_handle());
     background.push(tasks::spawn("succession", succession.run()));
@@ -347,7 +388,7 @@ fn start_maintenance(config: &Config, core: &Core, background: &mut Vec<AbortHan
 
     let moves = moves::run(replica.clone(), core.moved.clone());
     background.push(tokio::spawn(tasks::finite("address-changes", moves)).abort_handle());
-    let bootstrap = bootstrap::run(registry.clone(), config.clone());
+    let bootstrap = bootstrap::run(registry.clone(), config.clone(), core.in_force.clone());
     background.push(tasks::spawn("bootstrap", bootstrap));
     background.extend(maintenance::spawn(
         replica,
@@ -362,22 +403,20 @@ fn start_maintenance(config: &Config, core: &Core, background: &mut Vec<AbortHan
         registry.catalogs().clone().follow(),
     ));
 
-    if let Some(url) = config.archive.clone() {
-        let archiver = archive::archiver::run(
-            replica.clone(),
-            url,
-            config.archive_store.clone(),
-            config.archive_policy,
-            core.archiving.clone(),
-            core.recovery.as_ref().map(|it| it.keeper.clone()),
-        );
-        background.push(tasks::spawn("archive", archiver));
-    }
+    let archiving = archiving::run(
+        core.in_force.clone(),
+        replica.clone(),
+        config.clone(),
+        core.archiving.clone(),
+        core.recovery.as_ref().map(|it| it.keeper.clone()),
+    );
+    background.push(tasks::spawn("archive", archiving));
 }
 
 /// Also returns whether the data directory has been used before.
 async fn start_replica(
     config: &Config,
+    settings: &settings::Settings,
     seams: Seams,
     root_ca_pem: &str,
     tamper: Option<Tamper>,
@@ -394,7 +433,7 @@ async fn start_replica(
     let mut replica = ReplicaConfig {
         name: config.name.clone(),
         raft: config
-            .raft(cluster, known)
+            .raft(cluster, known, settings)
             .map_err(RunError::Configuration)?,
         store,
         queue: config.queue,
@@ -405,18 +444,23 @@ async fn start_replica(
     let replica = Replica::start(replica, seams).await?;
     if archive::lineage::read(&replica.view()).is_drill {
         replica.node().become_drill();
-        if config.archive.is_some() || config.virtual_ip.is_some() {
-            let why =
-                "this cluster is a recovery drill: start it without --archive and --virtual-ip";
-            return Err(RunError::Configuration(why.to_owned()));
-        }
     }
     Ok((replica, has_run))
 }
 
-/// A fork and a mirror accept only some flags.
-fn check_mode(config: &Config, registry: &Registry, replica: &Replica) -> Result<(), RunError> {
-    if config.archive.is_some() && !registry.may_call_out() {
+/// A drill, a fork and a mirror accept only some flags.
+fn check_mode(
+    config: &Config,
+    values: &settings::Settings,
+    registry: &Registry,
+    replica: &Replica,
+) -> Result<(), RunError> {
+    let is_drill = archive::lineage::read(&replica.view()).is_drill;
+    if is_drill && (values.has(&ARCHIVE) || values.virtual_ip().is_some()) {
+        let why = "this cluster is a recovery drill: start it without --archive and --virtual-ip";
+        return Err(RunError::Configuration(why.to_owned()));
+    }
+    if values.has(&ARCHIVE) && !registry.may_call_out() {
         let why =
             "this cluster is a fork, which makes no outbound calls: start it without --archive";
         return Err(RunError::Configuration(why.to_owned()));

@@ -37,8 +37,12 @@ fn digest(predecessor: Uuid) -> Digest {
 
 impl<'a> Markers<'a> {
     /// None without an archive.
-    pub fn of(replica: &'a Replica, config: &Config) -> Option<Self> {
-        let url = config.archive.as_ref()?;
+    pub fn of(
+        replica: &'a Replica,
+        config: &Config,
+        settings: &settings::Settings,
+    ) -> Option<Self> {
+        let url = &settings.text(&settings::table::ARCHIVE)?;
         let opener = config
             .archive_store
             .clone()

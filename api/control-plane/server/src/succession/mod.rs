@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use archive::lineage;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use nodes::Hub;
 use replica::peer_calls::serve_peers;
 use replica::{Replica, Topic};
@@ -24,6 +24,7 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use crate::Config;
+use crate::cluster_settings::InForce;
 use greeting::{Greeting, METHOD};
 use marker::Markers;
 
@@ -52,6 +53,7 @@ struct Told {
 pub(crate) struct Succession {
     replica: Replica,
     config: Config,
+    in_force: InForce,
     /// The first cluster that has said that it replaces this one.
     successor: OnceLock<Uuid>,
     hub: Hub,
@@ -60,11 +62,12 @@ pub(crate) struct Succession {
 }
 
 impl Succession {
-    pub fn new(hub: &Hub, config: &Config) -> Arc<Self> {
+    pub fn new(hub: &Hub, config: &Config, in_force: &InForce) -> Arc<Self> {
         let replica = hub.replica();
         let this = Arc::new(Self {
             replica: replica.clone(),
             config: config.clone(),
+            in_force: in_force.clone(),
             successor: OnceLock::new(),
             hub: hub.clone(),
             has_old_archive: AtomicBool::new(false),
@@ -212,8 +215,14 @@ impl Succession {
             .into_iter()
             .map(|it| it.peer)
             .filter(|it| it.id != node.id());
-        let peers =
-            Vec::from_iter(others.chain(self.config.virtual_address().map(greeting::holder_of)));
+        let values = self.in_force.values();
+        let peers = Vec::from_iter(
+            others.chain(
+                self.config
+                    .virtual_address(&values)
+                    .map(greeting::holder_of),
+            ),
+        );
         let is_local = self.config.listen.ip().is_loopback();
         let absence_ms = self.replica.seams().clock.wall_ms() as i64 - view.time().ms();
         let listening = sleep(if absence_ms.abs() > MIN_ABSENCE_MS && !is_local {
@@ -222,7 +231,9 @@ impl Succession {
             Duration::ZERO
         });
         let marked = timeout(ARCHIVE_TIMEOUT, async {
-            Markers::of(&self.replica, &self.config)?.successor().await
+            Markers::of(&self.replica, &self.config, &values)?
+                .successor()
+                .await
         });
         tokio::join!(biased; marked, self.greet(&peers, ASK_TIMEOUT), listening)
             .0
@@ -236,9 +247,20 @@ impl Succession {
                 tokio::join!(biased; self.replica.tick(TELL_INTERVAL), async { self.greet(&self.former_servers(), TELL_INTERVAL).await });
             }
         };
-        match Markers::of(&self.replica, &self.config) {
-            Some(markers) => tokio::join!(biased; telling, markers.run(&self.has_old_archive)).0,
-            None => telling.await,
+        tokio::join!(biased; telling, self.mark_archives()).0
+    }
+
+    /// In the archive that is in force. Never returns.
+    async fn mark_archives(&self) {
+        loop {
+            let values = self.in_force.values();
+            let markers = Markers::of(&self.replica, &self.config, &values);
+            let marking = OptionFuture::from(markers.map(|it| it.run(&self.has_old_archive)));
+            tokio::select! {
+                biased;
+                _ = self.in_force.changed(&values, |it| it.text(&settings::table::ARCHIVE)) => {}
+                Some(()) = marking => {}
+            }
         }
     }
 

@@ -1,12 +1,12 @@
 //! The network interface that carries the virtual IP: finding it, and adding and removing the address by netlink.
 
-use crate::config::VirtualIp;
 use futures::TryStreamExt;
 use ipnet::IpNet;
 use nix::errno::Errno;
 use nix::net::if_::{if_indextoname, if_nametoindex};
 use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
 use rtnetlink::{AddressMessageBuilder, Handle};
+use serde::{Deserialize, Serialize};
 use std::io;
 use std::net::IpAddr;
 use tokio_util::task::AbortOnDropHandle;
@@ -22,35 +22,57 @@ pub(super) struct Interface {
 }
 
 /// One of this host's addresses.
-struct Assigned {
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Assigned {
     interface: u32,
     network: IpNet,
     is_permanent: bool,
 }
 
-impl Interface {
-    pub async fn find(config: &VirtualIp) -> io::Result<Self> {
-        let (connection, netlink, _) = rtnetlink::new_connection()?;
-        let connection = async {
-            if let Err(error) = connection.await {
-                tracing::warn!(%error, "the netlink connection failed");
-            }
-        };
-        let connection = tokio::spawn(tasks::finite("netlink", connection));
-        let connection = AbortOnDropHandle::new(connection);
+pub(super) const NO_SUBNET: &str = "it is in no subnet of this host. Choose a free address of the servers' subnet, set \
+    --virtual-ip-interface, or start with '--virtual-ip none'";
 
+/// The handle works until the second value is dropped.
+fn connect() -> io::Result<(Handle, AbortOnDropHandle<()>)> {
+    let (connection, netlink, _) = rtnetlink::new_connection()?;
+    let connection = async {
+        if let Err(error) = connection.await {
+            tracing::warn!(%error, "the netlink connection failed");
+        }
+    };
+    let connection = tokio::spawn(tasks::finite("netlink", connection));
+    Ok((netlink, AbortOnDropHandle::new(connection)))
+}
+
+/// This host's addresses, without the virtual IP and those of pods' links, which come and go.
+pub(super) async fn assigned() -> io::Result<Vec<Assigned>> {
+    let (netlink, _connection) = connect()?;
+    let messages = addresses(&netlink).await.map_err(to_io)?;
+
+    let is_stable = |it: &Assigned| {
+        let is_link_local =
+            matches!(it.network, IpNet::V6(network) if network.addr().is_unicast_link_local());
+        !is_link_local && (it.is_permanent || it.network != IpNet::from(it.network.addr()))
+    };
+    Ok(messages
+        .iter()
+        .filter_map(Assigned::of)
+        .filter(is_stable)
+        .collect())
+}
+
+impl Interface {
+    /// Without a `name`, it is the one whose subnet contains the address.
+    pub async fn find(address: IpAddr, name: Option<&str>) -> io::Result<Self> {
+        let (netlink, connection) = connect()?;
         let messages = addresses(&netlink).await.map_err(to_io)?;
         let assigned = Vec::from_iter(messages.iter().filter_map(Assigned::of));
-        let on_link = on_link(config.address, &assigned).map_err(io::Error::other)?;
-        let name = match (&config.interface, on_link) {
-            (Some(name), _) => name.clone(),
+
+        let on_link = on_link(address, &assigned).map_err(io::Error::other)?;
+        let name = match (name, on_link) {
+            (Some(name), _) => name.to_owned(),
             (None, Some(index)) => if_indextoname(index)?.to_string_lossy().into_owned(),
-            (None, None) => {
-                return Err(io::Error::other(
-                    "it is in no subnet of this host. Choose a free address of the servers' subnet, set --virtual-ip-interface, or start \
-                     with '--virtual-ip none'",
-                ));
-            }
+            (None, None) => return Err(io::Error::other(NO_SUBNET)),
         };
         Ok(Self {
             name,
@@ -123,7 +145,7 @@ impl Assigned {
 }
 
 /// The interface with the smallest subnet that contains the address. Fails if the address cannot be moved between hosts.
-fn on_link(address: IpAddr, assigned: &[Assigned]) -> Result<Option<u32>, &'static str> {
+pub(super) fn on_link(address: IpAddr, assigned: &[Assigned]) -> Result<Option<u32>, &'static str> {
     let is_leftover = |it: &Assigned| it.network == IpNet::from(address) && !it.is_permanent;
     let others = || assigned.iter().filter(|it| !is_leftover(it));
     if others().any(|it| it.network.addr() == address) {

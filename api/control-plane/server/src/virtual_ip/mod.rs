@@ -1,12 +1,15 @@
-//! `--virtual-ip`: the leader holds one address for the cluster while a majority answers it.
+//! The virtual IP: the leader holds one address for the cluster while a majority answers it.
 //!
 //! The address has a lifetime of seconds, which the holder keeps renewing. So the kernel removes it when the server is killed or hangs.
 
 mod announce;
+mod host;
 mod interface;
 pub(crate) mod occupant;
 
-use crate::config::VirtualIp;
+pub(crate) use host::Host;
+
+use crate::Config;
 use crate::listener::Drain;
 use announce::Announcer;
 use interface::Interface;
@@ -44,16 +47,20 @@ pub(crate) struct Running {
 }
 
 impl Holder {
-    /// Fails at the start, and not at a failover, if this server could not hold the address.
-    pub async fn open(config: &VirtualIp) -> Result<Self, String> {
-        let address = config.address;
+    /// Fails now, and not at a failover, if this server could not hold the address.
+    pub async fn open(
+        address: IpAddr,
+        config: &Config,
+        settings: &settings::Settings,
+    ) -> Result<Self, String> {
+        host::check_listener(address, &config.advertise, config.listen, settings)?;
         let failed = |error: io::Error| match error.kind() {
-            io::ErrorKind::PermissionDenied => format!(
-                "the virtual IP {address} needs root, or the capabilities CAP_NET_ADMIN and CAP_NET_RAW"
-            ),
+            io::ErrorKind::PermissionDenied => host::needs_privileges(address),
             _ => format!("failed to set up the virtual IP {address}: {error}"),
         };
-        let interface = Interface::find(config).await.map_err(failed)?;
+        let interface = Interface::find(address, config.virtual_ip_interface.as_deref())
+            .await
+            .map_err(failed)?;
         // Also proves the right to change addresses.
         interface.remove(address).await.map_err(failed)?;
         let announcer = Announcer::open(address, interface.name()).map_err(failed)?;
@@ -64,7 +71,7 @@ impl Holder {
         })
     }
 
-    pub fn start(self, replica: Replica, drain: Drain, config: &crate::Config) -> Running {
+    pub fn start(self, replica: Replica, drain: Drain, config: &Config) -> Running {
         let stop = CancellationToken::new();
         let occupant = Occupant::new(&replica, (self.address, config.listen.port()).into());
         let (stopped, checks) = (stop.clone(), !config.ignore_other_cluster);

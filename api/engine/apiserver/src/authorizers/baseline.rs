@@ -26,7 +26,7 @@ pub(crate) fn is_master(user: &User) -> bool {
 }
 
 /// No authorizer is asked about these, so a broken webhook or policy cannot stop health checks, joins, or its own repair.
-pub(super) fn always_allows(user: &User, access: &Access) -> bool {
+pub(crate) fn always_allows(user: &User, access: &Access) -> bool {
     is_master(user)
         || JOIN_PATHS.contains(&(access.verb.as_str(), access.path.as_str()))
         || reads_below(access, PUBLIC_PATHS)

@@ -22,33 +22,37 @@ use types::access::{Access, Decision, HeldRules, User};
 
 /// Cheap to clone. The default is the Node authorizer, then RBAC.
 #[derive(Clone)]
-pub struct Authorizers(Arc<Inner>);
+pub struct Authorizers {
+    chain: Arc<Chain>,
+    followed: Arc<Followed>,
+}
 
-struct Inner {
-    chain: Box<dyn Fn() -> Arc<Chain> + Send + Sync>,
+/// What outlives a change of the chain.
+#[derive(Default)]
+struct Followed {
     stored: Stored,
     freshness: Freshness,
 }
 
 impl Default for Authorizers {
     fn default() -> Self {
-        let chain = Arc::new(Chain(vec![Authorizer::Node, Authorizer::Rbac]));
-        Self::new(Box::new(move || chain.clone()))
+        Self {
+            chain: Arc::new(Chain(vec![Authorizer::Node, Authorizer::Rbac])),
+            followed: Arc::default(),
+        }
     }
 }
 
 impl Authorizers {
-    /// `chain` is called for each decision, so that it can be reloaded.
-    pub fn new(chain: Box<dyn Fn() -> Arc<Chain> + Send + Sync>) -> Self {
-        Self(Arc::new(Inner {
-            chain,
-            stored: Stored::default(),
-            freshness: Freshness::default(),
-        }))
+    /// Another chain over the same compiled roles.
+    #[must_use]
+    pub fn with_chain(&self, chain: Arc<Chain>) -> Self {
+        let followed = self.followed.clone();
+        Self { chain, followed }
     }
 
     pub(crate) fn chain(&self) -> Arc<Chain> {
-        (self.0.chain)()
+        self.chain.clone()
     }
 
     /// Fails if the answer depends on this server's state, and no leader confirms that state.
@@ -62,7 +66,7 @@ impl Authorizers {
             return Ok(allowed());
         }
         let (chain, mut answers) = (self.chain(), Answers::new());
-        let was_fresh = self.0.freshness.is_fresh();
+        let was_fresh = self.followed.freshness.is_fresh();
         let verdict = self.ask(&chain, replica, user, access, &mut answers).await;
         let need = if !verdict.reads_state {
             return Ok(verdict);
@@ -77,7 +81,7 @@ impl Authorizers {
         } else {
             Need::Current
         };
-        Box::pin(self.0.freshness.confirm(replica, need)).await?;
+        Box::pin(self.followed.freshness.confirm(replica, need)).await?;
         Ok(self.ask(&chain, replica, user, access, &mut answers).await)
     }
 
@@ -104,7 +108,7 @@ impl Authorizers {
         if baseline::always_allows(user, access) {
             return Some(allowed());
         }
-        let (chain, stored) = (self.chain(), &self.0.stored);
+        let (chain, stored) = (self.chain(), &self.followed.stored);
         (chain.evaluate(stored, replica.store(), user, access, &Answers::new())).ok()
     }
 
@@ -118,7 +122,13 @@ impl Authorizers {
         answers: &mut Answers,
     ) -> Verdict {
         loop {
-            match chain.evaluate(&self.0.stored, replica.store(), user, access, answers) {
+            match chain.evaluate(
+                &self.followed.stored,
+                replica.store(),
+                user,
+                access,
+                answers,
+            ) {
                 Ok(verdict) => return verdict,
                 Err((position, webhook)) => {
                     answers.insert(position, Box::pin(webhook.ask(user, access)).await);
@@ -129,7 +139,10 @@ impl Authorizers {
 
     /// Waits until this server has every write that was acknowledged before the call.
     pub(crate) async fn catch_up(&self, replica: &Replica) -> Result<(), String> {
-        self.0.freshness.confirm(replica, Need::Current).await
+        self.followed
+            .freshness
+            .confirm(replica, Need::Current)
+            .await
     }
 
     /// Whether it is certain that the user has this verb on no resource. Only RBAC can tell.
@@ -141,7 +154,7 @@ impl Authorizers {
     ) -> bool {
         let is_granted = || {
             self.chain().0.iter().any(|authorizer| match authorizer {
-                Authorizer::Rbac => (self.0.stored.policy)
+                Authorizer::Rbac => (self.followed.stored.policy)
                     .read(replica.store(), |policy| policy.grants_anywhere(user, verb)),
                 Authorizer::Node => admission::node_access::node_name(user).is_some(),
                 Authorizer::Webhook(_) | Authorizer::AlwaysAllow => true,
@@ -153,7 +166,8 @@ impl Authorizers {
 
     /// What RBAC grants, whether or not it is in the chain.
     pub(crate) fn rules(&self, replica: &Replica, user: &User, namespace: &str) -> HeldRules {
-        (self.0.stored.policy).read(replica.store(), |policy| policy.rules_for(user, namespace))
+        (self.followed.stored.policy)
+            .read(replica.store(), |policy| policy.rules_for(user, namespace))
     }
 }
 

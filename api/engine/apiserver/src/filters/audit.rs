@@ -63,7 +63,8 @@ pub(crate) struct Record {
 impl Observed<'_> {
     /// None unless the policy chooses the request.
     pub fn received(&self) -> Option<Box<Record>> {
-        let policy = self.api.security.audit.policy.as_ref()?;
+        let security = self.api.security();
+        let policy = security.audit.policy.as_ref()?;
         let access = self.audited_access();
         let rule = policy.rule_for(self.identity.authenticated.as_ref(), &access);
         let rule = rule.filter(|rule| rule.level != Level::None)?;
@@ -154,7 +155,7 @@ impl Observed<'_> {
             ..Event::default()
         };
         Box::new(Record {
-            audit: self.api.security.audit.clone(),
+            audit: self.api.security().audit.clone(),
             event,
             received,
             started: self.started,

@@ -50,7 +50,7 @@ pub(crate) async fn identify(
     info: &RequestInfo,
     access: &Access,
 ) -> Identity {
-    let settings = &*api.security.authentication;
+    let settings = &*api.security().authentication;
     let found = authenticate(api, caller, headers).await;
     let wanted = impersonation::requested(headers);
     remove_identity_headers(settings, headers);
@@ -96,9 +96,9 @@ pub async fn authenticate(
     caller: &Caller,
     headers: &HeaderMap,
 ) -> Result<Option<User>, TokenError> {
-    let mut failure = None;
+    let (security, mut failure) = (api.security(), None);
     if let Some(name) = &caller.front_proxy {
-        match front_proxy::user(&api.security.authentication.front_proxy, name, headers) {
+        match front_proxy::user(&security.authentication.front_proxy, name, headers) {
             Ok(user) => return Ok(Some(with_default_group(user))),
             Err(why) => failure = Some(TokenError::from(why)),
         }
@@ -109,7 +109,7 @@ pub async fn authenticate(
     let Some(token) = bearer_token(headers).map_err(str::to_owned)? else {
         return failure.map_or(Ok(None), Err);
     };
-    match bearer::authenticate(&api.security.tokens, &token, &[]).await {
+    match bearer::authenticate(&security.tokens, &token, &[]).await {
         Ok(found) => Ok(Some(with_default_group(found.user))),
         Err(errors) => Err(invalid_token(errors)),
     }
@@ -225,7 +225,7 @@ fn remove_identity_headers(settings: &AuthenticationSettings, headers: &mut Head
 
 fn log_failure(api: &ApiState, caller: &Caller, error: &str) {
     let (logged_ms, now_ms) = (
-        &api.security.authentication.memory.logged_ms,
+        &api.security().authentication.memory.logged_ms,
         api.replica().now().ms(),
     );
     if now_ms.abs_diff(logged_ms.load(Ordering::Relaxed)) >= LOG_INTERVAL_MS {

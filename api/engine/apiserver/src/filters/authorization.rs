@@ -75,7 +75,7 @@ pub(crate) async fn verdict(
     asked: &Access,
 ) -> Result<Verdict, String> {
     let verdict = api
-        .security
+        .security()
         .authorizers
         .decide(api.replica(), user, asked)
         .await;
@@ -84,14 +84,14 @@ pub(crate) async fn verdict(
 
 /// As `decide`, with no read index: for a caller that has taken a linearizable view during this request.
 pub async fn decide_confirmed(api: &ApiState, user: &User, asked: &Access) -> Decision {
-    let authorizers = &api.security.authorizers;
+    let authorizers = api.security().authorizers.clone();
     (authorizers.decide_locally(api.replica(), user, asked).await).into_decision()
 }
 
 /// Decides without waiting, on this server's state and the webhooks' caches. A question that needs a call is an `Error`.
 pub fn decide_now(api: &ApiState, user: &User, asked: &Access) -> Decision {
     let verdict = api
-        .security
+        .security()
         .authorizers
         .decide_now(api.replica(), user, asked);
     verdict.map_or_else(unanswered, Verdict::into_decision)

@@ -120,7 +120,7 @@ pub(super) fn assume(real: &User, mut wanted: User) -> User {
 
 /// Whether the user's last impersonation was unconstrained, after an update if one is given.
 fn remember(api: &ApiState, real: &User, is_unconstrained: Option<bool>) -> bool {
-    let memory = &api.security.authentication.memory;
+    let memory = &api.security().authentication.memory;
     let users = memory.unconstrained_impersonators.lock();
     let mut users = users.unwrap_or_else(PoisonError::into_inner);
     match is_unconstrained {

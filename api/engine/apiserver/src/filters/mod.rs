@@ -13,6 +13,7 @@ pub(crate) mod past;
 pub mod removed_values;
 pub(crate) mod requester;
 pub mod revoked;
+pub mod settings;
 
 pub use crate::bearer;
 pub use authentication::authenticate;

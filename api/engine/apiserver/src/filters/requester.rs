@@ -59,7 +59,7 @@ impl Requester for ApiRequester {
     }
 
     fn decide(&self, user: &User, access: &Access) -> Decision {
-        let authorizers = &self.api.security.authorizers;
+        let authorizers = self.api.security().authorizers.clone();
         if let Some(verdict) = authorizers.decide_now(self.api.replica(), user, access) {
             return verdict.into_decision();
         }
@@ -74,7 +74,7 @@ impl Requester for ApiRequester {
     }
 
     fn rules(&self, namespace: &str) -> HeldRules {
-        let authorizers = &self.api.security.authorizers;
+        let authorizers = self.api.security().authorizers.clone();
         authorizers.rules(self.api.replica(), &self.user, namespace)
     }
 
@@ -83,7 +83,7 @@ impl Requester for ApiRequester {
     }
 
     fn has_webhook(&self) -> bool {
-        self.api.security.authorizers.chain().has_webhook()
+        self.api.security().authorizers.chain().has_webhook()
     }
 
     fn has_questions(&self) -> bool {

@@ -22,7 +22,7 @@ const LONGEST_S: i64 = 1 << 32;
 pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
     let options = WriteOptions::read(call, "CreateOptions")?;
-    let accounts = call.api.security.service_accounts.as_ref();
+    let accounts = call.api.security().service_accounts.clone();
     let accounts = accounts.ok_or_else(StatusError::no_such_path)?;
     let (mut request, mut warnings) =
         body::decode_body(call, schema(GROUP, "v1", KIND)?, options.validation)?;

@@ -15,7 +15,7 @@ pub(super) async fn status(call: &RequestContext, review: &Value) -> Result<Valu
             "token is required for TokenReview in authentication",
         ));
     }
-    let security = &call.api.security;
+    let security = call.api.security();
     let own = security.service_accounts.as_ref();
     let own = own.map_or_else(Vec::new, |accounts| accounts.settings().audiences());
     let named = items(&review["spec"]["audiences"]).iter();

@@ -15,7 +15,7 @@ use eventstore::View;
 use eventstore::{Actor, Key};
 use replica::Replica;
 use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
@@ -28,7 +28,7 @@ pub struct Registry(Arc<dyn Deref<Target = Inner> + Send + Sync>);
 struct Inner {
     replica: Replica,
     catalogs: Catalogs,
-    plugins: Arc<Chain>,
+    plugins: RwLock<Arc<Chain>>,
     configured: Configured,
     authorizer: OnceLock<Authorizer>,
     webhook_client: OnceLock<Arc<dyn WebhookClient>>,
@@ -53,7 +53,7 @@ impl Registry {
             secrets,
             replica,
             catalogs,
-            plugins: Arc::new(plugins),
+            plugins: RwLock::new(Arc::new(plugins)),
             authorizer: OnceLock::new(),
             webhook_client: OnceLock::new(),
             service_cidr: service_cidr.into(),
@@ -73,7 +73,7 @@ impl Registry {
         Self(Arc::new(Box::new(Inner {
             replica: real.replica.clone(),
             catalogs: real.catalogs.clone(),
-            plugins: real.plugins.clone(),
+            plugins: RwLock::new(self.plugins()),
             configured: Configured::new(real.secrets.sealer()),
             authorizer: real.authorizer.clone(),
             webhook_client: real.webhook_client.clone(),
@@ -86,6 +86,17 @@ impl Registry {
             author_counts: real.author_counts.clone(),
             sandbox: Some(state),
         })))
+    }
+
+    fn plugins(&self) -> Arc<Chain> {
+        let plugins = self.0.plugins.read();
+        plugins.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// For the writes that begin from now on.
+    pub fn set_plugins(&self, plugins: Chain) {
+        let current = self.0.plugins.write();
+        *current.unwrap_or_else(PoisonError::into_inner) = Arc::new(plugins);
     }
 
     /// The state that writes are admitted over.
@@ -206,7 +217,7 @@ impl Registry {
                 .as_ref()
                 .map_or_else(|| self.0.replica.now(), |view| view.borrow().time()),
             random: self.0.random.clone(),
-            plugins: self.0.plugins.clone(),
+            plugins: self.plugins(),
             dynamic: self.dynamic(),
             service_cidr: self.0.service_cidr.clone(),
             sealer: Some(self.0.secrets.sealer()),

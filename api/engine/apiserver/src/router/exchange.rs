@@ -16,7 +16,7 @@ use crate::filters::actor::actor;
 use crate::filters::audit::{Observed, Record};
 use crate::filters::authentication::{self, Identity};
 use crate::filters::requester::{Annotations, ApiRequester, Waits, Warnings};
-use crate::filters::{authorization, measure, mirror, own_routes, past};
+use crate::filters::{authorization, measure, mirror, own_routes, past, settings};
 use crate::flow_control::{self, FlowControl};
 use crate::handlers::{aggregated, log};
 use crate::memory::{RequestMemory, ServerMemory};
@@ -48,6 +48,8 @@ pub(super) struct Exchange<'a> {
     info: RequestInfo,
     access: Access,
     identity: Identity,
+    /// Of the cluster's settings that were in force when the request began.
+    settings_revision: u64,
     /// Taken once, so that all stages see the same resources.
     catalog: Arc<Catalog>,
     format: Format,
@@ -124,6 +126,7 @@ impl<'a> Exchange<'a> {
         let access = own_routes::access(parts.method.as_str(), &info, &query)
             .unwrap_or_else(|| authorization::access_of(&info));
 
+        let settings_revision = settings::wait_until_applied(state).await;
         let identity =
             authentication::identify(state, &caller, &mut parts.headers, &info, &access).await;
         OnAuthenticated::notify(&parts.extensions, identity.authenticated.as_ref());
@@ -142,6 +145,7 @@ impl<'a> Exchange<'a> {
             access,
             memory: memory.for_request(identity.user.as_ref().ok()),
             identity,
+            settings_revision,
             catalog: state.catalogs().current(),
             format,
             is_dry_run: query.text("dryRun") == "All",
@@ -207,8 +211,12 @@ impl<'a> Exchange<'a> {
     }
 
     async fn authorize(&self, progress: &mut Progress) -> Result<User, StatusError> {
-        let user = self.identity.user.clone()?;
-        let decision = past::decide_request(self.state, &user, &self.info, &self.access).await;
+        let (state, identity, access) = (self.state, &self.identity, &self.access);
+        settings::check_complete(state, identity, access)?;
+        let user = identity.user.clone()?;
+
+        let decision = past::decide_request(state, &user, &self.info, access).await;
+        settings::check_unchanged(state, self.settings_revision, identity, access)?;
         let decision = progress.decision.insert(decision);
         if !decision.is_allowed() {
             return Err(authorization::forbidden(&user, &self.access, decision));

@@ -27,15 +27,17 @@ impl TokenAuthenticator for ServiceAccounts {
         let mut digest = TokenDigest::default();
         let sha256 = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, token.as_bytes());
         digest.copy_from_slice(sha256.as_ref());
-        let mut verified = self.cache.get(&digest);
-        if verified.is_none() && !has_own_issuer(token, &self.settings) {
+        let rules = self.rules();
+        let mut verified = rules.cache.get(&digest);
+        if verified.is_none() && !has_own_issuer(token, &rules.settings) {
             return Ok(None);
         }
         let audiences = match audiences {
-            [] => self.settings.own_audiences(),
+            [] => rules.settings.own_audiences(),
             named => named,
         };
-        let mut check = |view: &View| self.check(token, digest, &mut verified, audiences, view);
+        let mut check =
+            |view: &View| self.check(&rules, token, digest, &mut verified, audiences, view);
         let is_current = self
             .confirmed_at()
             .is_some_and(|at| at.elapsed() < STALENESS_MAX);
@@ -54,6 +56,7 @@ impl TokenAuthenticator for ServiceAccounts {
 impl ServiceAccounts {
     fn check(
         &self,
+        rules: &super::Rules,
         token: &str,
         digest: TokenDigest,
         verified: &mut Option<Arc<Verified>>,
@@ -63,8 +66,8 @@ impl ServiceAccounts {
         let verified = match verified {
             Some(verified) => verified,
             None => {
-                let new = Arc::new(Verified::new(token, &self.settings, view)?);
-                self.cache.insert(digest, new.clone());
+                let new = Arc::new(Verified::new(token, &rules.settings, view)?);
+                rules.cache.insert(digest, new.clone());
                 verified.insert(new)
             }
         };

@@ -54,7 +54,7 @@ impl ServiceAccounts {
     ) -> Result<Issued, StatusError> {
         let replica = self.registry.replica();
         let (now, id) = (replica.now(), replica.ids().uuid().to_string());
-        let claims = claims(&self.settings, view, spec, now, id)?;
+        let claims = claims(&self.rules().settings, view, spec, now, id)?;
         let (token, key_id) = self.signer.sign(json!(claims), deadline).await?;
         Ok(Issued {
             token,

@@ -20,7 +20,7 @@ pub use settings::TokenSettings;
 
 use crate::registry::Registry;
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use tokio::time::Instant;
 
 pub const ACCOUNTS: &str = "serviceaccounts";
@@ -29,27 +29,45 @@ pub const SECRETS: &str = "secrets";
 /// Issues and verifies the tokens of one server.
 pub struct ServiceAccounts {
     registry: Registry,
-    settings: TokenSettings,
+    rules: RwLock<Arc<Rules>>,
     signer: signer::Signer,
-    cache: cache::Cache,
     /// When the last read index that succeeded was requested.
     confirmed_at: Mutex<Option<Instant>>,
 }
 
+/// The settings, with the tokens that were verified under them.
+#[derive(Default)]
+struct Rules {
+    settings: TokenSettings,
+    cache: cache::Cache,
+}
+
 impl ServiceAccounts {
     /// Neither reads nor generates a key: that happens when the first token is signed.
-    pub fn new(registry: Registry, settings: TokenSettings, data_dir: &Path) -> Self {
+    pub fn new(registry: Registry, data_dir: &Path) -> Self {
         Self {
             signer: signer::Signer::new(registry.replica().clone(), data_dir),
             registry,
-            settings,
-            cache: cache::Cache::default(),
+            rules: RwLock::default(),
             confirmed_at: Mutex::default(),
         }
     }
 
-    pub fn settings(&self) -> &TokenSettings {
-        &self.settings
+    fn rules(&self) -> Arc<Rules> {
+        let rules = self.rules.read();
+        rules.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub fn settings(&self) -> TokenSettings {
+        self.rules().settings.clone()
+    }
+
+    pub fn set_settings(&self, settings: TokenSettings) {
+        let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
+        if rules.settings != settings {
+            let cache = cache::Cache::default();
+            *rules = Arc::new(Rules { settings, cache });
+        }
     }
 
     pub fn registry(&self) -> &Registry {

@@ -1,6 +1,4 @@
-//! The issuer, audiences and longest lifetime of tokens. All servers of a cluster need the same.
-
-use std::ops::RangeInclusive;
+//! The issuer, audiences and longest lifetime of tokens.
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenSettings {
@@ -10,7 +8,6 @@ pub struct TokenSettings {
     pub api_audiences: Vec<String>,
     /// Where the discovery document says that the keys are. None: below the issuer.
     pub jwks_uri: Option<String>,
-    /// One of [`Self::MAX_EXPIRATIONS_S`].
     pub max_expiration_s: Option<u64>,
 }
 
@@ -27,7 +24,6 @@ impl Default for TokenSettings {
 
 impl TokenSettings {
     pub const ISSUER: &'static str = "https://kubernetes.default.svc.cluster.local";
-    pub const MAX_EXPIRATIONS_S: RangeInclusive<u64> = 3_600..=1 << 32;
 
     pub fn issuer(&self) -> &str {
         self.issuers.first().map_or(Self::ISSUER, String::as_str)
@@ -44,24 +40,5 @@ impl TokenSettings {
         } else {
             &self.api_audiences
         }
-    }
-
-    /// The flags that differ from the defaults, with their values.
-    pub fn flags(&self) -> Vec<(&'static str, String)> {
-        let issuers = self.issuers.iter();
-        let issuers = issuers.filter(|_| self.issuers != [Self::ISSUER]);
-        let mut flags =
-            Vec::from_iter(issuers.map(|issuer| ("--service-account-issuer", issuer.clone())));
-        if !self.api_audiences.is_empty() {
-            flags.push(("--api-audiences", self.api_audiences.join(",")));
-        }
-        if let Some(uri) = &self.jwks_uri {
-            flags.push(("--service-account-jwks-uri", uri.clone()));
-        }
-        if let Some(seconds) = self.max_expiration_s {
-            let value = format!("{seconds}s");
-            flags.push(("--service-account-max-token-expiration", value));
-        }
-        flags
     }
 }

@@ -4,7 +4,7 @@
 
 use super::record::{self, Record, Wanted};
 use super::stored;
-use crate::{Replica, log_version};
+use crate::{Replica, promotion};
 use eventstore::{Actor, Cause, Intent};
 use raft::{ChangeError, MemberProgress, ReplicationStatus};
 use seams::Peer;
@@ -84,7 +84,7 @@ enum Step {
     MarkGone(u64),
 }
 
-/// The learners that are ready for promotion but not known to support the log's level, each with the reason.
+/// The learners that are ready for promotion but not known to support the log's level and the cluster's settings, each with the reason.
 async fn unsupported_learners(
     replica: &Replica,
     records: &[Record],
@@ -100,7 +100,7 @@ async fn unsupported_learners(
             name: record.name.clone(),
             address: record.address.clone(),
         };
-        if let Err(why) = log_version::check_supported(replica, &peer).await {
+        if let Err(why) = promotion::check(replica, &peer).await {
             reasons.insert(record.id, why);
         }
     }

@@ -17,6 +17,19 @@ pub struct Bundle {
     pub ca_key: Option<String>,
     /// Only the key file's line that is in use: an older one would open copies of the keyring from before a shred.
     pub secrets_key: Option<String>,
+    /// Present once the log holds the cluster's settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared: Option<SharedSettings>,
+}
+
+/// What a recovery needs beside the object ClusterSettings.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SharedSettings {
+    /// The cluster's flags among `settings` that differ from the object. A recovery leaves the others out.
+    pub overrides: Vec<String>,
+    /// The contents of the credential files that the settings name, by path.
+    pub files: BTreeMap<String, String>,
 }
 
 /// How a server was started.

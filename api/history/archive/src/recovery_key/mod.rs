@@ -14,11 +14,11 @@ mod record;
 pub mod route;
 mod sources;
 
-pub use bundle::{Bundle, BundleSet, ServerSettings};
+pub use bundle::{Bundle, BundleSet, ServerSettings, SharedSettings};
 pub use custody::{Custody, Holder};
 pub use holders::Holders;
 pub use keeper::Keeper;
 pub use key::RecoveryKey;
 pub use needed::NeededKey;
 pub use record::{BundleEntry, CaKey, Record};
-pub use sources::Sources;
+pub use sources::{SharedSources, Sources};

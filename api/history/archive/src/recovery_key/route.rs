@@ -36,6 +36,7 @@ pub async fn serve(call: &RequestContext, keeper: Option<&Keeper>) -> Result<Rep
             "the cluster already has a recovery key; use 'reckon recovery-key replace' to replace it",
         )),
         record => {
+            apiserver::filters::settings::require_master(call, "set the recovery key")?;
             let mut record = record.unwrap_or_default();
             // Only a server that has a key can encrypt it to the new recovery key.
             given_up = holders.lacking_without(&[]);

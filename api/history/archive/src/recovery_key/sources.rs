@@ -1,17 +1,25 @@
 //! Reads a server's keys and configuration files for its bundle, and notices those that are lost.
 
 use super::needed::secrets_key_id;
-use super::{Bundle, BundleEntry, RecoveryKey, ServerSettings};
+use super::{Bundle, BundleEntry, RecoveryKey, ServerSettings, SharedSettings};
 use apiserver::secrets::KeyFile;
 use eventstore::View;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// A longer configuration file is left out.
 const MAX_FILE_BYTES: u64 = 256 << 10;
 
+/// What a bundle's [`SharedSettings`] are made from.
+pub struct SharedSources {
+    pub overrides: Vec<String>,
+    pub paths: BTreeSet<String>,
+}
+
 pub struct Sources {
     pub settings: ServerSettings,
+    /// None until the log holds the cluster's settings.
+    pub shared: Box<dyn Fn() -> Option<SharedSources> + Send + Sync>,
     /// The CA's certificate, beside which are the recovery key's files.
     pub ca_file: PathBuf,
     pub ca_key_file: Option<PathBuf>,
@@ -38,20 +46,32 @@ impl Sources {
         (self.ca_ids)(bundle.ca_certificate.as_bytes())
     }
 
-    /// `files` has the configuration files as last read, so that one that is deleted stays in the bundle.
+    /// `files` has the files as last read, by path, so that one that is deleted stays in the bundle.
     pub(super) fn bundle(&self, view: &View, files: &mut BTreeMap<String, String>) -> Bundle {
-        for (flag, path) in &self.settings.file_flags {
+        let mut read = |path: &String| {
             let fits =
                 std::fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() <= MAX_FILE_BYTES);
             if fits && let Ok(text) = text_file::read_to_string(path) {
-                files.insert(flag.clone(), text);
+                files.insert(path.clone(), text);
             }
-        }
+            files.get(path).cloned()
+        };
+
+        let of_flags = self.settings.file_flags.iter();
+        let of_flags = of_flags.filter_map(|(flag, path)| Some((flag.clone(), read(path)?)));
+        let of_flags = of_flags.collect();
+        let shared = (self.shared)().map(|SharedSources { overrides, paths }| {
+            let files = paths.iter().filter_map(|it| Some((it.clone(), read(it)?)));
+            let files = files.collect();
+            SharedSettings { overrides, files }
+        });
+
         let (ca_certificate, ca_key) = (self.ca)();
         let id = secrets_key_id(view);
         Bundle {
             settings: self.settings.clone(),
-            files: files.clone(),
+            files: of_flags,
+            shared,
             ca_certificate,
             ca_key,
             secrets_key: id.and_then(|id| self.secrets_key(&id).ok()),

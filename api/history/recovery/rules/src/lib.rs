@@ -94,6 +94,9 @@ pub struct Notes {
     /// The objects that changed so often after the moment that only their newest changes were examined.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub partly_read: Vec<String>,
+    /// The fields of ClusterSettings that changed after the moment, and about which the operator had to choose.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changed_settings: Vec<Note<String>>,
     /// The managers of Argo CD and Flux that would move the cluster forward again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub managers: Vec<ManagerNote>,

@@ -43,7 +43,12 @@ pub fn relocate(from: &Path, to: &Path) -> Result<(), FirstStartError> {
     }
     let _locked = FileDirectory::open(to)?;
     let database = replica::current_database(&source)?;
-    for name in [database.as_str(), Keyring::FILE, MARKER] {
+    for name in [
+        database.as_str(),
+        Keyring::FILE,
+        settings::Stored::FILE,
+        MARKER,
+    ] {
         if from.join(name).exists() {
             fs::rename(from.join(name), to.join(name))?;
         }

@@ -4,6 +4,7 @@
 //! A `restored` event then names the old cluster and skips the revisions that it may have issued after its last backup. Further events
 //! make the objects what they were, with the exceptions in `plan`.
 
+mod cluster_settings;
 mod first_start;
 pub mod fork;
 pub mod handover;
@@ -16,6 +17,7 @@ mod sessions;
 mod writer;
 
 pub use archive::lineage;
+pub use cluster_settings::SettingsFrom;
 pub use first_start::{FirstStartError, Stage, begin, relocate, stage};
 pub use plan::{Note, Notes};
 pub use readable::MAY_COME_BACK;
@@ -36,6 +38,7 @@ use replica::level_floor::FLOOR;
 use replica::log_version;
 use seams::{Clock, Directory, Entropy, SystemClock, SystemEntropy};
 use serde::Serialize;
+use settings::Stored;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::Path;
@@ -69,6 +72,10 @@ pub struct RestoreOptions {
     pub is_drill: bool,
     /// The old servers' `host:port` by name, in addition to those that the history has.
     pub former_servers: BTreeMap<String, String>,
+    /// Needed only if the cluster's settings changed after the moment.
+    pub settings_from: Option<SettingsFrom>,
+    /// New paths for the credential files that those settings name.
+    pub moved_files: BTreeMap<String, String>,
 }
 
 /// What was made.
@@ -103,6 +110,9 @@ pub struct Restored {
     /// The number of objects of each resource.
     #[serde(skip)]
     pub resources: BTreeMap<String, usize>,
+    /// None below format level 11.
+    #[serde(skip)]
+    pub settings: Option<Stored>,
 }
 
 /// Where it is made, and what it is stamped and named by.
@@ -192,14 +202,26 @@ async fn restore_from_chains(
         Store::open(directory.clone(), &database, StoreConfig::default()).map_err(failed)?;
     let at = revision_of(moment, chain, &store)?;
     // The store cannot read the revision of its base.
-    let then = match begins.filter(|view| view.revision == at) {
+    let mut then = match begins.filter(|view| view.revision == at) {
         Some(view) => past::of_view(&view),
         None => as_of(&store, at)?,
     };
     let before = store.view();
     let latest = later.as_ref().map_or(&before, |it| &it.view);
+    let chosen =
+        cluster_settings::choose(&mut then, latest, asked.settings_from, &asked.moved_files);
+    let changed_settings = match chosen {
+        Ok(changed) => changed,
+        Err(error) => {
+            // The operator repeats the command with a choice, in the same directory.
+            drop(store);
+            drop(directory.remove(&database));
+            return Err(error);
+        }
+    };
     let nodes = known_nodes(&then, &before);
     let (steps, mut notes) = plan::from_backup(&store, at, then, latest, asked)?;
+    notes.changed_settings = changed_settings;
     notes.unreadable = later
         .iter()
         .flat_map(|it| &it.unreadable)
@@ -240,6 +262,15 @@ async fn restore_from_chains(
     let now = store.view();
     let installed = asked.secrets.install(&now, &**directory, outside.entropy);
     installed.map_err(refused)?;
+    let settings = Stored::of(&now).map(|stored| Stored {
+        is_drill: asked.is_drill,
+        ..stored
+    });
+    if let Some(settings) = &settings {
+        directory
+            .write_file(Stored::FILE, &settings.to_file())
+            .map_err(failed)?;
+    }
     let time = match store.recorded_at(at) {
         Ok(Some(event)) => Some(event.envelope.time),
         // Of the base's own event nothing can be read.
@@ -269,6 +300,7 @@ async fn restore_from_chains(
         objects: resources.values().sum(),
         notes,
         resources,
+        settings,
     };
     let marker = serde_json::to_vec_pretty(&restored).unwrap_or_default();
     directory.write_file(MARKER, &marker).map_err(failed)?;

@@ -1,6 +1,6 @@
 //! Runs the rules of a recovery on a store, and makes the Secrets of the moment fit the shreds and the encryption state of its end.
 
-use super::RestoreOptions;
+use super::{RestoreOptions, SettingsFrom, cluster_settings};
 use crate::new_cluster::failed;
 use apiserver::secrets::{SEALED, SECRETS};
 use archive::ArchiveError;
@@ -51,16 +51,28 @@ pub(super) fn from_own_past(
     let fit = |plan: &mut Plan, end: &View| make_readable(plan, end, keys);
     let secrets = keys.secrets(&store.view());
     let open = |secret: &Arc<Object>| Some(secrets.open(secret).ok()?.to_value());
-    recovery_rules::from_own_past(
+
+    // The surviving server's flags go on too, and an undo can take the settings back afterwards.
+    let (mut then, from) = (super::past::as_of(store, at)?, Some(SettingsFrom::End));
+    let changed = cluster_settings::choose(&mut then, &store.view(), from, &Default::default())?;
+
+    let (steps, mut notes) = recovery_rules::from_own_past(
         &stored_history::unrestricted(store),
         at,
-        super::past::as_of(store, at)?,
+        then,
         Secrets {
             open: &open,
             fit: &fit,
         },
     )
-    .map_err(|error| failed(error.message))
+    .map_err(|error| failed(error.message))?;
+    notes
+        .not_rolled_back
+        .extend((!changed.is_empty()).then(|| Note {
+            object: settings::Stored::key().to_string(),
+            what: "the cluster's settings stay; 'reckon undo' takes a change of them back",
+        }));
+    Ok((steps, notes))
 }
 
 pub(crate) fn from_disk(end: &View) -> Result<(Vec<Change>, Notes), ArchiveError> {

@@ -11,6 +11,7 @@ use past::set_claims::{self, STATEFUL_SETS};
 use protocol::{RestoreRequest, RestoreTarget};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use types::cluster_settings;
 use types::error::StatusError;
 use types::selector::LabelSelector;
 
@@ -222,6 +223,7 @@ impl Scope {
     /// Excluding a Namespace excludes its contents too.
     pub fn excludes(&self, key: &Key) -> bool {
         self.kept.contains(key)
+            || self.leaves_settings(key)
             || (!self.kept.is_empty()
                 && self
                     .kept
@@ -231,6 +233,17 @@ impl Scope {
                     && name.as_ref().is_none_or(|name| *key.name == **name))
                     || (resource == "namespaces" && name.as_deref() == Some(&key.namespace))
             })
+    }
+
+    /// The cluster's settings go back only on request, because users' access and the archive depend on them. Their definition never does.
+    fn leaves_settings(&self, key: &Key) -> bool {
+        let is_asked = || {
+            self.names_object(key)
+                || self.selected.contains(key)
+                || self.resources.contains(cluster_settings::RESOURCE)
+        };
+        cluster_settings::is_definition(&key.resource, &key.name)
+            || (key.resource == cluster_settings::RESOURCE && !is_asked())
     }
 
     pub fn has_exclusions(&self) -> bool {
@@ -287,6 +300,7 @@ impl Scope {
         }
 
         let is_left_out = (!kind.namespaced && self.namespace.is_some())
+            || resource == cluster_settings::RESOURCE
             || self
                 .exclude
                 .iter()

@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep_until};
 use super::progress::Progress;
 use super::recover::servers::{self, Server};
 use super::{MIGRATION_GAP, operator};
-use crate::address::{self, ranges};
+use crate::address;
 use crate::installation::Role;
 use crate::pki::{self, saved};
 use crate::secret_keys::{self, KeyArgs};
@@ -62,10 +62,10 @@ pub struct Args {
     #[arg(long, value_name = "NAME=HOST:PORT,…", value_delimiter = ',', value_parser = super::server::member)]
     members: Vec<(String, String)>,
     /// The range for the pod CIDRs of new nodes, or 'none' [default: the source's]
-    #[arg(long, value_name = "CIDR[,CIDR]", value_parser = ranges::cluster_cidr)]
+    #[arg(long, value_name = "CIDR[,CIDR]", value_parser = settings::ranges::cluster_cidr)]
     cluster_cidr: Option<String>,
     /// The range for Service addresses [default: the source's]
-    #[arg(long, value_name = "CIDR[,CIDR]", value_parser = ranges::service_cidr)]
+    #[arg(long, value_name = "CIDR[,CIDR]", value_parser = settings::ranges::service_cidr)]
     service_cidr: Option<String>,
     /// The number of revisions to skip, because the source issues more until it is stopped
     #[arg(long, value_name = "REVISIONS", default_value_t = MIGRATION_GAP)]

@@ -80,7 +80,7 @@ pub struct Membership {
     /// `pki/ca.key` came with `--init` or a server token, and the server signs its own certificate at each start.
     #[serde(default)]
     pub has_authority_key: bool,
-    /// The cluster-wide flags of the server that admitted it.
+    /// The flags of the server that admitted it. Below format level 11 they have the address ranges and the virtual IP.
     #[serde(default)]
     pub flags: Option<Vec<String>>,
 }
@@ -177,6 +177,11 @@ pub async fn renew(data_dir: &Path, servers: &[String]) {
     } else {
         JOIN_TIMEOUT
     };
+    request_certificate(data_dir, servers, wait).await;
+}
+
+/// Asks the servers to sign this server's key again, for up to `wait`. A failure is logged.
+pub async fn request_certificate(data_dir: &Path, servers: &[String], wait: Duration) {
     let deadline = Instant::now() + wait;
     let join_request = JoinRequest {
         data_dir,
@@ -270,6 +275,15 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
         }
     };
     let answer: JoinedServer = post(server, &authority, user, &body).await?;
+    if !matches!(join_request.credential, JoinCredential::Key) {
+        let copy = join_request.data_dir.join(settings::Stored::FILE);
+        match &answer.settings {
+            Some(settings) => write(&copy, settings.to_string().as_bytes(), 0o600)?,
+            // One that an earlier member has left here.
+            None => drop(fs::remove_file(copy)),
+        }
+    }
+
     // The cluster's name is taken as it is told: the authority vouches for who tells it, and need not be the one that it was made of any more.
     let mut membership = Membership {
         id: answer.id,

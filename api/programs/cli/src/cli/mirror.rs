@@ -21,8 +21,8 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::read_only::{MirrorSettings, Server};
-use super::server::security::console::ConsoleArgs;
-use crate::address::{self, ranges};
+use super::server::given::{self, Given};
+use crate::address;
 use crate::installation::Role;
 use crate::pki::Pki;
 use crate::{files, recovery_key, secret_keys};
@@ -41,7 +41,10 @@ Examples:
 
 It records what the user may list and watch, and never writes to the source. Point history, diff, blame, why, plan, export, fork, \
 console and kubectl at the kubeconfig that it prints. Restore and undo print manifests, or take --apply-to. Run the same command again to resume.")]
+#[command(args = settings::table::all().filter(|it| is_of_console(it.flag)).map(given::argument))]
 pub struct Args {
+    #[command(flatten)]
+    given: Given,
     #[command(flatten)]
     connection: Connection,
     /// Record the cluster that this process is a pod of, as its service account
@@ -60,16 +63,19 @@ pub struct Args {
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:6490")]
     listen: SocketAddr,
     /// Additional DNS names or IP addresses for the mirror's certificate. The first is the address of its audit webhook
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = address::certificate_name)]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = settings::parse::certificate_name)]
     tls_san: Vec<String>,
     /// Let in the source's users, with their tokens and rights. It needs the role system:auth-delegator there
     #[arg(long)]
     delegate_auth: bool,
     /// An AuthenticationConfiguration with the OIDC issuers of users. Their rights are those of the same names in the source
-    #[arg(long, value_name = "FILE", requires = "delegate_auth")]
+    #[arg(
+        id = "authentication-config",
+        long,
+        value_name = "FILE",
+        requires = "delegate_auth"
+    )]
     authentication_config: Option<PathBuf>,
-    #[command(flatten)]
-    console: ConsoleArgs,
     /// A certificate of your own and its key, for the clients that ask for one of its DNS names; may be repeated
     #[arg(long, value_name = "CERT,KEY", value_parser = file_pair)]
     tls_sni_cert_key: Vec<(PathBuf, PathBuf)>,
@@ -111,6 +117,10 @@ fn file_pair(text: &str) -> Result<(PathBuf, PathBuf), &'static str> {
         .ok_or("expected two files, such as tls.crt,tls.key")
 }
 
+fn is_of_console(flag: &str) -> bool {
+    flag.starts_with("console-oidc-")
+}
+
 impl Args {
     fn source(&self) -> Result<Source> {
         if self.in_cluster {
@@ -148,9 +158,14 @@ impl Args {
         ];
         let given = flags
             .into_iter()
-            .chain(self.console.flags())
             .filter_map(|(flag, value)| Some(format!("{flag}={}", value?)));
         given
+            .chain(
+                self.given
+                    .flags
+                    .only(|it| is_of_console(it.name))
+                    .arguments(),
+            )
             .chain(["--cluster-cidr=none", "--no-load-balancer"].map(String::from))
             .collect()
     }
@@ -265,8 +280,8 @@ async fn prepare(directory: &Path, source: &Source, selection: &Selection) -> Re
     let usable = current
         .iter()
         .chain(&known)
-        .find_map(|it| ranges::service_cidr(it).ok());
-    let ranges = usable.unwrap_or_else(|| server::Config::SERVICE_CIDR.to_owned());
+        .find_map(|it| settings::ranges::service_cidr(it).ok());
+    let ranges = usable.unwrap_or_else(|| settings::ranges::SERVICES.to_owned());
     if known.as_ref() != Some(&ranges) {
         files::replace(&path, ranges.as_bytes(), 0o644, |_| Ok(()))?;
     }

@@ -1,15 +1,15 @@
 //! `reckon server`: runs one server of a cluster. `reckon up` starts its servers with the same flags.
 
+mod console;
 mod first_tokens;
+pub(super) mod given;
 mod identity;
 mod pod_access;
 mod renewal;
+mod saved_flags;
 pub(super) mod saved_retention;
-pub(super) mod security;
-mod settings;
 mod setup;
 mod tunables;
-mod virtual_ip;
 
 use client::connection::DATA_DIR;
 use std::ffi::OsString;
@@ -66,6 +66,9 @@ Examples:
   reckon server --inspect --data-dir /var/lib/reckon
   reckon server --recover-from-disk --data-dir /var/lib/reckon
 
+The flags of authentication, authorization, admission, audit, service accounts, the virtual IP and its names, the archive and the \
+controllers are the cluster's: a server inherits them from 'kubectl get clustersettings cluster', and a flag overrides that on its own server.
+
 To restart a server, run the same command again. A certificate that you supply needs a CN and a DNS SAN equal to --name, a SAN for the \
 advertised host, O=system:reckon:servers, and the usages serverAuth and clientAuth.
 
@@ -75,7 +78,10 @@ restarted (systemd: RestartPreventExitStatus=3).")]
 #[command(group = ArgGroup::new("any_token").args(["token", "token_file"]).requires("join"))]
 #[command(mut_arg("token", |token| token.conflicts_with_all(NO_TOKEN)))]
 #[command(mut_arg("token_file", |token| token.conflicts_with_all(NO_TOKEN)))]
+#[command(arg = given::argument(&settings::table::VIRTUAL_IP))]
 pub struct Args {
+    #[command(flatten)]
+    given: given::Given,
     /// Read flags from this TOML file, whose keys are the long flag names. Command-line flags take precedence
     #[arg(id = "config", long = "config", value_name = "FILE")]
     _config: Option<PathBuf>,
@@ -109,11 +115,9 @@ pub struct Args {
     /// address]
     #[arg(long, value_name = "HOST[:PORT]")]
     advertise: Option<String>,
-    /// Additional DNS names or IP addresses (SANs) for this server's certificate, such as a load balancer's; may be repeated
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = address::certificate_name)]
-    tls_san: Vec<String>,
-    #[command(flatten)]
-    virtual_ip: virtual_ip::VirtualIpArgs,
+    /// The network interface for the virtual IP [default: the one whose subnet contains it]
+    #[arg(long, value_name = "NAME")]
+    virtual_ip_interface: Option<String>,
     /// Apply the manifests in this directory at the start and whenever they change. Removing a file deletes nothing [default: manifests/
     /// in the data directory]
     #[arg(long, value_name = "DIR")]
@@ -234,10 +238,11 @@ pub fn run(args: Args) -> Result<ExitCode> {
         };
         identity::require_secrets_key(&config)?;
         data_directory::prepare(&config.data_dir, Role::Server)?;
+        let settings = config.settings.before_start()?;
         if init {
-            first_tokens::start(&config)?;
+            first_tokens::start(&config, &settings)?;
         }
-        pod_access::start(&config).await;
+        pod_access::start(&config, &settings).await;
         tokio::spawn(tasks::finite(
             "certificate-renewal",
             renewal.run(config.clone()),
@@ -270,7 +275,7 @@ async fn secret_keys_on_disk(args: &Args) -> Result<SecretKeys> {
             .and_then(Path::parent)
             .map(Path::to_owned),
     );
-    let flags = &args.tunables.security.encryption;
+    let flags = &args.tunables.encryption;
     let unlocking = flags.unlock(keyring.as_slice(), &directories, args.without_secrets);
     let keys = unlocking.await?.keys;
     if keys.keyring.is_none() && args.without_secrets {

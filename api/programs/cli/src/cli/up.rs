@@ -6,7 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
-use crate::up::{Request, Tunables};
+use crate::up::Request;
+use settings::Flags;
+use settings::table::{CLUSTER_CIDR, SERVICE_CIDR};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -18,6 +20,8 @@ Examples:
 
 Ctrl-C stops everything, including the containers. The data directory is kept, and the next 'reckon up' continues with it.")]
 pub struct Args {
+    #[command(flatten)]
+    given: super::server::given::Given,
     /// The directory for certificates, the kubeconfig, and each member's data and log file
     #[arg(long, value_name = "DIR", default_value = "reckon-data")]
     data_dir: PathBuf,
@@ -36,9 +40,6 @@ pub struct Args {
     /// The address that servers listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     listen: IpAddr,
-    /// Additional DNS names or IP addresses (SANs) for the servers' certificates; may be repeated
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = crate::address::certificate_name)]
-    tls_san: Vec<String>,
     /// Leave the nodes' initialization and the load balancers to a cloud-controller-manager. Implies --no-load-balancer
     #[arg(long, value_name = "PROVIDER")]
     cloud_provider: Option<super::agent::Provider>,
@@ -54,8 +55,17 @@ pub struct Args {
     tunables: super::server::TunableArgs,
 }
 
-pub fn run(mut args: Args) -> Result<ExitCode> {
-    args.tunables.no_load_balancer |= args.cloud_provider.is_some();
+pub fn run(args: Args) -> Result<ExitCode> {
+    let implied = Flags::of_arguments(
+        args.cloud_provider
+            .is_some()
+            .then_some("--no-load-balancer"),
+    );
+    let given = super::server::TunableArgs::among(&args.given.flags).or(&implied);
+    // It records the ranges, and passes those.
+    let ranges = [&CLUSTER_CIDR, &SERVICE_CIDR];
+    let server_flags = given.only(|flag| flag.setting().is_none_or(|it| !ranges.contains(&it)));
+
     crate::up::run(Request {
         data_dir: args.data_dir,
         servers: args.servers,
@@ -63,14 +73,13 @@ pub fn run(mut args: Args) -> Result<ExitCode> {
         simulated_nodes: args.simulated_nodes,
         api_port: args.api_port,
         listen: args.listen,
-        cluster_cidr: args.tunables.cluster_cidr.clone(),
-        service_cidr: args.tunables.service_cidr.clone(),
-        tls_sans: args.tls_san,
+        cluster_cidr: given.last(&CLUSTER_CIDR).map(str::to_owned),
+        service_cidr: given.last(&SERVICE_CIDR).map(str::to_owned),
         external_cloud: args.cloud_provider.is_some(),
         root_dir: args.root_dir,
         logging: args.logging,
         no_restart: args.no_restart,
-        has_secrets_key: args.tunables.security.encryption.is_given(),
-        tunables: Tunables(args.tunables.flags()),
+        has_secrets_key: args.tunables.encryption.is_given(),
+        server_flags,
     })
 }

@@ -3,14 +3,17 @@
 use agent::network::host_routes::{PRIVATE, Routes};
 use ipnet::Ipv4Net;
 
-use crate::address::ranges::{self, DEFAULT_PODS, DEFAULT_SERVICES};
+use crate::address::ranges::{DEFAULT_PODS, DEFAULT_SERVICES};
 
 /// `services` is the cluster's Service range. The default if no range is free.
 pub fn for_pods(routes: &Routes, services: &str) -> Ipv4Net {
     let is_routed = |range| routes.0.iter().any(|route| route.overlaps(range));
-    let services = ranges::list(services);
-    let has_services =
-        |range: Ipv4Net| services.iter().any(|it| ranges::overlap(*it, range.into()));
+    let services = settings::ranges::list(services);
+    let has_services = |range: Ipv4Net| {
+        services
+            .iter()
+            .any(|it| settings::ranges::overlap(*it, range.into()))
+    };
 
     upwards(DEFAULT_PODS)
         .find(|range| !is_routed(*range) && !has_services(*range))

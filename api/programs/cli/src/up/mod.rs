@@ -60,7 +60,6 @@ pub struct Request {
     pub listen: IpAddr,
     pub cluster_cidr: Option<String>,
     pub service_cidr: Option<String>,
-    pub tls_sans: Vec<String>,
     pub external_cloud: bool,
     /// For the first agent.
     pub root_dir: Option<PathBuf>,
@@ -69,11 +68,9 @@ pub struct Request {
     pub no_restart: bool,
     /// The flags name a key file or a KMS.
     pub has_secrets_key: bool,
-    pub tunables: Tunables,
+    /// Handed on to the servers.
+    pub server_flags: settings::Flags,
 }
-
-/// Flags and their values, handed on to the servers. A switch has no value.
-pub struct Tunables(pub Vec<(&'static str, Option<String>)>);
 
 pub fn run(request: Request) -> Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -38,8 +38,8 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     }
     if let Some(asked) = &request.service_cidr {
         let held = recorded.service_cidr.as_deref();
-        let held = held.unwrap_or(server::Config::SERVICE_CIDR);
-        if !is_new && !ranges::list(asked).starts_with(&ranges::list(held)) {
+        let held = held.unwrap_or(settings::ranges::SERVICES);
+        if !is_new && !settings::ranges::list(asked).starts_with(&settings::ranges::list(held)) {
             bail!(
                 "this cluster's Service range is {held}: --service-cidr can only add an IPv6 range to it"
             );
@@ -49,7 +49,7 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
     if is_new {
         choose_free_ranges(&mut recorded).await?;
     }
-    ranges::check(
+    settings::ranges::check(
         recorded.cluster_cidr.as_deref(),
         recorded.service_cidr.as_deref(),
     )?;
@@ -77,8 +77,7 @@ async fn choose_free_ranges(layout: &mut ClusterLayout) -> Result<()> {
 
     if layout.cluster_cidr.is_none() {
         let services = layout.service_cidr.as_deref();
-        let range =
-            free_ranges::for_pods(&routes, services.unwrap_or(server::Config::SERVICE_CIDR));
+        let range = free_ranges::for_pods(&routes, services.unwrap_or(settings::ranges::SERVICES));
         layout.cluster_cidr = (range != ranges::DEFAULT_PODS).then(|| range.to_string());
     }
     Ok(())
@@ -159,7 +158,6 @@ fn agents() -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::up::Tunables;
 
     #[test]
     fn what_a_second_start_may_ask_for() {
@@ -176,13 +174,12 @@ mod tests {
                 listen: listen.parse().unwrap(),
                 cluster_cidr: None,
                 service_cidr: None,
-                tls_sans: Vec::new(),
                 external_cloud: false,
                 root_dir: None,
                 logging: Default::default(),
                 no_restart: false,
                 has_secrets_key: false,
-                tunables: Tunables(Vec::new()),
+                server_flags: Default::default(),
             };
             let recorded = ClusterLayout {
                 servers: 6,

@@ -7,6 +7,7 @@ use std::path::Path;
 use agent::resources::config::{EVICTION_HARD_VARIABLE, SHARED_MACHINE_EVICTION_HARD};
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
+use server::config::SettingsSource;
 
 use super::directory::{ClusterLayout, Directory};
 use super::member::{Role, Spec};
@@ -53,7 +54,18 @@ pub fn server(
     let name = server_name(number);
     let addresses = reachable_at(request.listen, recorded)?;
     let mut hosts: Vec<String> = addresses.iter().map(IpAddr::to_string).collect();
-    hosts.extend_from_slice(&request.tls_sans);
+    let names = request.server_flags.last(&settings::table::TLS_SAN);
+    hosts.extend(
+        names
+            .into_iter()
+            .flat_map(|it| it.split(','))
+            .map(str::to_owned),
+    );
+    // The servers inherit the names that an earlier start gave.
+    let stored = recorded
+        .members()
+        .find_map(|it| SettingsSource::read_copy(&directory.path(&server_name(it))));
+    hosts.extend(stored.iter().flat_map(|it| it.spec.served_names()));
     let services = recorded.service_cidr.as_deref();
     hosts.extend(services.and_then(crate::address::ranges::api_address));
     let pair = pki.server(&name, &name, &hosts)?;
@@ -86,10 +98,13 @@ pub fn server(
     {
         arguments.flag("--pod-facing-ip", address.to_string());
     }
-    for (flag, value) in &request.tunables.0 {
-        arguments.0.push(flag.into());
-        arguments.0.extend(value.iter().map(OsString::from));
-    }
+    arguments.0.extend(
+        request
+            .server_flags
+            .arguments()
+            .into_iter()
+            .map(OsString::from),
+    );
     Ok(Spec {
         name,
         role: Role::Server,

@@ -24,7 +24,7 @@ use replica::config::{DiskReserve, HistoryRetention};
 use replica::{QueueLimits, Replica};
 use seams::{Clock, MemoryHub, Runtime, Seams, SystemEntropy};
 use serde_json::{Value, json};
-use server::config::{Config, Joined, Member};
+use server::config::{Config, Joined, Member, SettingsSource};
 use server::controller_loop::BrokenDecisions;
 use server::server::Parts;
 use small_disk::SmallDisk;
@@ -50,7 +50,11 @@ pub(crate) struct Setup {
     pub disk_reserve: DiskReserve,
     /// How many bytes its disk holds, where that is not the real one.
     pub disk: Option<Arc<AtomicU64>>,
-    pub security: security::config::SecurityConfig,
+    /// The cluster's settings as arguments, such as `--node-grace=8`.
+    pub flags: Vec<String>,
+    /// The stored settings in its data directory, as a join leaves them.
+    pub copy: Option<settings::Stored>,
+    pub encryption: security::config::EncryptionConfig,
     /// The highest format level that it supports.
     pub max_level: u32,
     /// The recovery key's files are beside it. It need not exist.
@@ -68,7 +72,9 @@ impl Default for Setup {
             runtime,
             disk_reserve: DiskReserve::Bytes(0),
             disk: None,
-            security: Default::default(),
+            flags: Vec::new(),
+            copy: None,
+            encryption: Default::default(),
             max_level: eventstore::MAX_SUPPORTED_VERSION,
             ca_file: "none".into(),
         }
@@ -160,6 +166,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
     let address = |name: &str| format!("{name}:6443");
     let (_, ca_key) = place.authority;
     let setup = place.setup;
+    let archive = setup.archive.map(|url| format!("--archive={url}"));
     Config {
         name: place.name.clone(),
         data_dir: data_dir.to_owned(),
@@ -178,28 +185,25 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         ca: setup.ca_file,
         cert: "none".into(),
         key: "none".into(),
-        node_grace_s: 40,
-        default_not_ready_toleration_s: 300,
-        service_cidr: Config::SERVICE_CIDR.into(),
-        cluster_cidr: Config::CLUSTER_CIDR.into(),
+        adds_names: false,
+        settings: SettingsSource {
+            copy: setup.copy,
+            ..SettingsSource::of_arguments(setup.flags.into_iter().chain(archive))
+        },
         pod_facing_ip: None,
-        load_balancer: true,
-        default_storage_class: true,
         retention: setup.retention,
         snapshots: server::config::Snapshots::default(),
-        archive: setup.archive,
         archive_policy: archive::Policy::default(),
         queue: setup.queue,
         disk_reserve: setup.disk_reserve,
         max_supported_version: setup.max_level,
-        election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         max_outcomes: 100,
         scrub_rate: Config::SCRUB_RATE,
         max_walk: None,
         manual_upgrade: true,
         packs_history: true,
         manifests_dir: None,
-        virtual_ip: None,
+        virtual_ip_interface: None,
         mirror: None,
         archive_store: None,
         ignore_other_cluster: false,
@@ -208,7 +212,8 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
             name: place.name,
             ..Default::default()
         }),
-        security: setup.security,
+        encryption: setup.encryption,
+        console: None,
     }
 }
 

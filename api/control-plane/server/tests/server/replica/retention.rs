@@ -530,7 +530,9 @@ async fn the_log_alone_says_whether_the_defaults_are_due() {
         };
         let config = ReplicaConfig {
             name: config.name.clone(),
-            raft: config.raft("test".to_owned(), None).unwrap(),
+            raft: config
+                .raft("test".to_owned(), None, &Default::default())
+                .unwrap(),
             store: Default::default(),
             queue: config.queue,
             disk_reserve: config.disk_reserve,

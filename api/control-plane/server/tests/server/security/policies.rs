@@ -216,8 +216,13 @@ async fn a_file_gives_pod_security_its_defaults_and_exemptions() {
         defaults: {enforce: restricted}, exemptions: {namespaces: [kube-system]}}";
     std::fs::write(&file, admission).unwrap();
     std::fs::write(directory.path().join("pods.yaml"), pods).unwrap();
-    let mut setup = Setup::default();
-    setup.security.admission_control_file = Some(file);
+    let setup = Setup {
+        flags: vec![format!(
+            "--admission-control-config-file={}",
+            file.display()
+        )],
+        ..Setup::default()
+    };
     let server = server_with(setup).await;
     let (code, refusal) = server.json("POST", PODS, pod("p", "web:1")).await;
     assert!(
@@ -237,7 +242,10 @@ async fn a_bad_admission_file_stops_the_start() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("admission.yaml");
     let mut place = Place::first("server-1", &["server-1"], &Default::default());
-    place.setup.security.admission_control_file = Some(file.clone());
+    place.setup.flags = vec![format!(
+        "--admission-control-config-file={}",
+        file.display()
+    )];
     let data = tempfile::tempdir().unwrap();
     let config = config(place, data.path());
     for (plugin, expected) in [

@@ -18,7 +18,7 @@ const SHRED: &str = "/reckon/v1/shred?namespace=default&name=a";
 
 fn setup(key_file: &Path) -> Setup {
     let mut setup = Setup::default();
-    setup.security.encryption.key_file = Some(KeyFile::Path(key_file.to_owned()));
+    setup.encryption.key_file = Some(KeyFile::Path(key_file.to_owned()));
     setup
 }
 
@@ -345,10 +345,10 @@ async fn servers_follow_the_key_of_a_kms() {
     let (endpoint, keys) = crate::harness::kms::serve(&folder.path().join("kms"));
     let setups = [(); 3].map(|()| {
         let mut setup = Setup::default();
-        setup.security.encryption.kms_endpoint = Some(endpoint.clone());
+        setup.encryption.kms_endpoint = Some(endpoint.clone());
         setup
     });
-    let wrappers = security::encryption::wrappers(&setups[0].security.encryption).unwrap();
+    let wrappers = security::encryption::wrappers(&setups[0].encryption).unwrap();
     let servers = cluster_of(setups.into()).await;
     until_code(&servers[0], "/readyz", 200).await;
     let first = write(&servers[0], "POST", "a", "MQ==").await;

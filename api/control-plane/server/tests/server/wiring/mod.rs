@@ -2,6 +2,7 @@
 
 mod agent_reports;
 mod alerts;
+mod cluster_settings;
 mod default_objects;
 mod join;
 mod join_tokens;

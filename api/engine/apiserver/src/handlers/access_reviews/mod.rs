@@ -48,7 +48,7 @@ pub(super) async fn access(
         _ => subject(spec),
     };
     let (asked, ignored) = asked(spec);
-    let authorizers = &call.api.security.authorizers;
+    let authorizers = call.api.security().authorizers.clone();
     // A review may leave out the group system:authenticated, and still must not be answered from the past.
     if !user.is_in("system:authenticated")
         && !authorization::decide_now(&call.api, &user, &asked).is_allowed()
@@ -189,7 +189,7 @@ pub(super) async fn rules(
     if namespace.is_empty() {
         return Err(StatusError::bad_request("no namespace on request"));
     }
-    let authorizers = &call.api.security.authorizers;
+    let authorizers = call.api.security().authorizers.clone();
     let caught_up = authorizers.catch_up(call.replica()).await;
     caught_up.map_err(|why| errors::unavailable_for(&why))?;
     let (mut rules, mut errors, mut incomplete) = (Vec::new(), Vec::new(), false);

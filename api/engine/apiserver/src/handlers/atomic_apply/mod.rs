@@ -88,7 +88,7 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 
 async fn authorize(call: &RequestContext) -> Result<(), StatusError> {
     // Only the documents name their namespaces and kinds, so no more can be authorized before they are parsed.
-    let authorizers = &call.api.security.authorizers;
+    let authorizers = call.api.security().authorizers.clone();
     if authorizers
         .refuses_everywhere(call.replica(), &call.user, "patch")
         .await

@@ -161,6 +161,7 @@ async fn try_recovery(args: &Args, url: &str, cluster: Uuid) -> Option<Result<()
         without_secrets: false,
         accepts_unreadable: false,
         is_drill: false,
+        settings_from: Some(recovery::new_cluster::SettingsFrom::End),
         pki: Vec::new(),
     };
     Some(recover::data_dir::check(&request).await)

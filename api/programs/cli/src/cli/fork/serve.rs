@@ -120,7 +120,7 @@ fn server_flags(
     if let Some(range) = forked.cluster_cidr.as_deref().or(forked
         .service_cidr
         .as_ref()
-        .map(|_| server::Config::NO_CLUSTER_CIDR))
+        .map(|_| settings::ranges::NO_PODS))
     {
         flags.push(format!("--cluster-cidr={range}").into());
     }

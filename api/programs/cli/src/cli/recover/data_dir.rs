@@ -8,6 +8,7 @@ use archive::Archive;
 use recovery::new_cluster::{self, RestoreOptions, Restored};
 use serde_json::json;
 
+use super::host_files::HostFiles;
 use super::keys::{Ca, Keys};
 use super::text::{self, summary};
 use super::{Request, servers};
@@ -71,6 +72,11 @@ async fn prepare(request: &Request) -> Result<(RestoreOptions, Keys)> {
         full_history: request.full_history,
         secrets: keys.secrets.keys.clone(),
         recovery_key: keys.recovery_key.clone(),
+        settings_from: request.settings_from,
+        moved_files: match &request.data_dir {
+            Some(data_dir) if request.is_drill => HostFiles::lost(&keys.servers).within(data_dir),
+            _ => Default::default(),
+        },
     };
     Ok((options, keys))
 }
@@ -85,11 +91,13 @@ async fn create(
     let archive = Archive::open(&request.url)?;
     let ca = keys.ca;
     let has_ca = matches!(ca, Ca::Decrypted(_)) || saved::read(&data_dir.join("pki")).is_ok();
-    let bundles = if request.is_drill {
-        servers::for_drill(keys.servers)
-    } else {
-        keys.servers
-    };
+    let lost_files = HostFiles::lost(&keys.servers);
+    let (mut bundles, mut moved) = (servers::without_inherited(keys.servers), None);
+    if request.is_drill {
+        bundles = servers::for_drill(bundles);
+    } else if has_ca {
+        moved = servers::move_here(&mut bundles, data_dir)?;
+    }
     let servers = servers::plan(&bundles, data_dir, has_ca)?;
     data_directory::ignore(data_dir, Role::Server);
     let restored = restore(&archive, data_dir, options).await?;
@@ -101,6 +109,14 @@ async fn create(
     }
     let mut notes = text::notes(options, &restored.notes);
     notes += &text::unfinished_upgrade(restored.level);
+    notes.extend(moved);
+    if let Some(stored) = &restored.settings {
+        let taken = stored.inherited();
+        notes += &text::inherited(&taken);
+        notes += &lost_files
+            .write_back(&taken, data_dir)
+            .context("the history was restored, but the files that its settings name were not")?;
+    }
     if let Some(key_file) = keys.secrets.key_file {
         let copy = secret_keys::copy(&key_file, &data_dir.join("pki"))
             .context("the history was restored, but the key file was not copied")?;
@@ -118,8 +134,7 @@ async fn create(
     output::print(format, &answer, || {
         format!(
             "Restored {}.\nThe next {} revisions are skipped, because the old cluster may have issued them.\nThe new cluster is {}; it \
-             starts at revision {}, and includes the old cluster's history{}.\n{}\n{}\n\n{start}Or start all of it on this machine, \
-             adding the flags that you gave before:\n  reckon up --data-dir {}\n",
+             starts at revision {}, and includes the old cluster's history{}.\n{}\n{}\n\n{start}Or start all of it on this machine{}:\n  reckon up --data-dir {}\n",
             summary(&restored),
             restored.gap,
             restored.cluster,
@@ -131,6 +146,11 @@ async fn create(
             }),
             notes,
             ca.describe(),
+            if restored.settings.is_some() {
+                ""
+            } else {
+                ", adding the flags that you gave before"
+            },
             shell_quote(&up_directory(data_dir).to_string_lossy()),
         )
     })

@@ -1,6 +1,7 @@
 //! `reckon recover`: creates the data directory of a cluster that is a lost one as of a moment.
 
 pub(super) mod data_dir;
+mod host_files;
 mod keys;
 pub(super) mod servers;
 pub(super) mod text;
@@ -9,6 +10,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use recovery::new_cluster::SettingsFrom;
 use uuid::Uuid;
 
 use super::REVISION_GAP;
@@ -66,7 +68,10 @@ pub struct Args {
     /// Go on although part of the backup after --at is unreadable, so that revocations and replaced keys there are undone
     #[arg(long, requires = "at")]
     accept_unreadable: bool,
-    /// Create a cluster for a rehearsal: it takes no archive, virtual IP or agent, and keeps no old server from starting
+    /// Which ClusterSettings to take if they changed after --at. The archive, the virtual IP and its names are always those of the end
+    #[arg(long, value_name = "STATE", value_enum, requires = "at")]
+    settings: Option<SettingsState>,
+    /// Create a cluster for a rehearsal: it takes no archive, audit, virtual IP or agent, and keeps no old server from starting
     #[arg(long)]
     drill: bool,
     /// Recover in a temporary directory, show the result, and keep nothing
@@ -75,6 +80,12 @@ pub struct Args {
     /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum SettingsState {
+    Moment,
+    End,
 }
 
 /// What `reckon recover` asks for, or the trial recovery of `reckon backup verify`.
@@ -94,6 +105,7 @@ pub struct Request {
     pub without_secrets: bool,
     pub accepts_unreadable: bool,
     pub is_drill: bool,
+    pub settings_from: Option<SettingsFrom>,
     /// Further directories that may have the key of the Secrets.
     pub pki: Vec<PathBuf>,
 }
@@ -127,6 +139,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         without_secrets: args.without_secrets,
         accepts_unreadable: args.accept_unreadable,
         is_drill: args.drill,
+        settings_from: args.settings.map(|state| match state {
+            SettingsState::Moment => SettingsFrom::Moment,
+            SettingsState::End => SettingsFrom::End,
+        }),
         pki,
     };
     data_dir::run(&request, args.dry_run, args.output).await

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
-use std::net::{IpAddr, UdpSocket};
+use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -10,13 +10,14 @@ use anyhow::{Context, Result, ensure};
 use apiserver::secrets::KeyFile;
 use archive::recovery_key::{Bundle, ServerSettings};
 use serde::Serialize;
+use settings::table;
 use toml::Value;
 
 use crate::cli::server::saved_retention;
 use crate::{address, files};
 use client::output::{escape, shell_quote};
 
-const DIRECTORY: &str = "settings";
+pub(super) const DIRECTORY: &str = "settings";
 const DRILL_ADDRESS: &str = "127.0.0.1:16443";
 
 #[derive(Serialize)]
@@ -37,14 +38,92 @@ pub fn plan(bundles: &[Bundle], data_dir: &Path, has_ca: bool) -> Result<Vec<Ser
     let data_dir =
         std::path::absolute(data_dir).context("failed to resolve the data directory's path")?;
     let mut bundles = Vec::from_iter(bundles);
-    bundles.sort_by_cached_key(|it| {
-        (
-            !is_this_machine(&it.settings),
-            Path::new(&it.settings.data_dir) != data_dir,
-        )
-    });
-    let server = |bundle: &&Bundle| server(bundle, &bundles[0].settings, &data_dir, has_ca);
+    bundles.sort_by_cached_key(|it| rank(&it.settings, &data_dir));
+    let server = |bundle: &&Bundle| server(bundle, bundles[0], &data_dir, has_ca);
     bundles.iter().map(server).collect()
+}
+
+/// The least is the first server.
+fn rank(settings: &ServerSettings, data_dir: &Path) -> (bool, bool) {
+    (
+        !is_this_machine(settings),
+        Path::new(&settings.data_dir) != data_dir,
+    )
+}
+
+/// Leaves out the flags that the recovered ClusterSettings stand for. A bundle from before format level 11 keeps all.
+pub fn without_inherited(mut bundles: Vec<Bundle>) -> Vec<Bundle> {
+    for Bundle {
+        settings, shared, ..
+    } in &mut bundles
+    {
+        let Some(shared) = shared else {
+            continue;
+        };
+        let is_kept = |flag: &String| {
+            table::flag(flag).and_then(|it| it.setting()).is_none()
+                || shared.overrides.contains(flag)
+        };
+        // The command line takes a flag only with those that it requires.
+        let mut kept = Vec::from_iter(
+            settings
+                .flags
+                .keys()
+                .chain(settings.file_flags.keys())
+                .filter(|it| is_kept(it))
+                .cloned(),
+        );
+        let mut index = 0;
+        while let Some(flag) = kept.get(index) {
+            let required = table::flag(flag)
+                .and_then(|it| it.setting())
+                .map_or_default(|it| it.requires);
+            let new = required
+                .iter()
+                .filter(|it| !kept.iter().any(|known| known == *it));
+            kept.extend(Vec::from_iter(new.map(|it| (*it).to_owned())));
+            index += 1;
+        }
+        settings.flags.retain(|flag, _| kept.contains(flag));
+        settings.file_flags.retain(|flag, _| kept.contains(flag));
+    }
+    bundles
+}
+
+/// If no old server was on this machine, gives the first one this machine's address, and says so. It needs a new certificate for that.
+pub fn move_here(bundles: &mut [Bundle], data_dir: &Path) -> Result<Option<String>> {
+    let data_dir =
+        std::path::absolute(data_dir).context("failed to resolve the data directory's path")?;
+    let all = bundles.iter_mut().map(|it| &mut it.settings);
+    let first = all.min_by_key(|it| rank(it, &data_dir));
+    let Some((first, ip)) = first
+        .filter(|it| !is_this_machine(it))
+        .zip(address::primary().ok())
+    else {
+        return Ok(None);
+    };
+
+    let port = first
+        .advertise
+        .rsplit(':')
+        .next()
+        .and_then(|it| it.parse().ok());
+    let own = SocketAddr::new(ip, port.unwrap_or(address::DEFAULT_PORT));
+    let old = std::mem::replace(&mut first.advertise, own.to_string());
+    let mut listen = address::default_listener(&first.advertise);
+    listen.set_port(own.port());
+    first
+        .flags
+        .insert("listen".to_owned(), vec![listen.to_string()]);
+    first
+        .flags
+        .retain(|flag, _| flag != "pod-facing-ip" && flag != "virtual-ip-interface");
+
+    Ok(Some(format!(
+        "\nThe old address {} is not this machine's, so the first server takes {own}. Agents and kubeconfigs find it only through a virtual \
+         IP or a load balancer; to keep the old address, change --advertise before the first start.",
+        escape(&old)
+    )))
 }
 
 /// One server on loopback, without the settings that it would share with the cluster in use.
@@ -68,21 +147,18 @@ pub fn for_drill(mut bundles: Vec<Bundle>) -> Vec<Bundle> {
 
 fn is_this_machine(settings: &ServerSettings) -> bool {
     let host = address::host_of(&settings.advertise);
-    match host.parse::<IpAddr>() {
-        Ok(ip) => UdpSocket::bind((ip, 0)).is_ok(),
-        Err(_) => address::hostname().is_ok_and(|own| {
-            let label = own.split('.').next();
-            label == host.split('.').next() || label == Some(&settings.name)
-        }),
-    }
+    let mut addresses = settings.advertise.to_socket_addrs().into_iter().flatten();
+    let has_own_name = |own: String| {
+        let label = own.split('.').next();
+        label == host.split('.').next() || label == Some(&settings.name)
+    };
+    addresses.any(|it| UdpSocket::bind((it.ip(), 0)).is_ok())
+        || (host.parse::<std::net::IpAddr>().is_err()
+            && address::hostname().is_ok_and(has_own_name))
 }
 
-fn server(
-    bundle: &Bundle,
-    first: &ServerSettings,
-    data_dir: &Path,
-    has_ca: bool,
-) -> Result<Server> {
+fn server(bundle: &Bundle, first_bundle: &Bundle, data_dir: &Path, has_ca: bool) -> Result<Server> {
+    let first = &first_bundle.settings;
     let (old, mut files) = (&bundle.settings, Vec::new());
     for name in old.file_flags.keys().chain([&old.name]) {
         let is_plain = Path::new(name)
@@ -138,8 +214,12 @@ fn server(
         };
         match bundle.files.get(flag).filter(is_lost) {
             Some(saved) => {
-                set(flag, &text(&folder.join(flag)));
-                files.push((folder.join(flag), saved.clone()));
+                // The path is a setting too, in which the servers must not differ.
+                let is_shared = first_bundle.files.get(flag) == Some(saved);
+                let owner = if is_shared { &first.name } else { &old.name };
+                let copy = data_dir.join(DIRECTORY).join(owner).join(flag);
+                set(flag, &text(&copy));
+                files.push((copy, saved.clone()));
             }
             None => set(flag, path),
         }
@@ -186,13 +266,15 @@ fn config(flags: &BTreeMap<String, Vec<String>>) -> String {
 }
 
 pub fn write(servers: &[Server]) -> Result<()> {
-    for (path, text) in servers.iter().flat_map(|server| &server.files) {
-        let folder = path.parent().unwrap_or(path);
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        created.with_context(|| format!("failed to create the directory {}", folder.display()))?;
-        files::replace(path, text.as_bytes(), 0o600, |_| Ok(()))?;
-    }
-    Ok(())
+    let mut files = servers.iter().flat_map(|server| &server.files);
+    files.try_for_each(|(path, text)| write_private(path, text))
+}
+
+pub(super) fn write_private(path: &Path, text: &str) -> Result<()> {
+    let folder = path.parent().unwrap_or(path);
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    created.with_context(|| format!("failed to create the directory {}", folder.display()))?;
+    files::replace(path, text.as_bytes(), 0o600, |_| Ok(()))
 }
 
 /// None: the settings are unknown.
@@ -224,9 +306,15 @@ pub fn start_steps(servers: &[Server], data_dir: &Path, has_ca: bool) -> Option<
         } else {
             format!("add the others with 'reckon member add', copy {shown}/pki")
         };
+        // Beside its server.toml.
+        let needs_files = others.iter().any(|it| it.files.len() > 1);
+        let files = if needs_files {
+            format!(" and {shown}/{DIRECTORY}")
+        } else {
+            String::new()
+        };
         text += &format!(
-            "Once it serves, {step} and {shown}/{DIRECTORY} to the same paths on the other machines, and start their servers, without \
-             their old data:\n"
+            "Once it serves, {step}{files} to the same paths on the other machines, and start their servers, without their old data:\n"
         );
         text.extend(others.iter().map(line));
     }

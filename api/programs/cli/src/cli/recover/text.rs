@@ -4,7 +4,8 @@ use client::commands::volume_note;
 use client::output::escape;
 use eventstore::MAX_SUPPORTED_VERSION;
 use recovery::new_cluster::handover::warnings::some_of;
-use recovery::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
+use recovery::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored, SettingsFrom};
+use settings::Settings;
 
 /// Objects that are named as not rolled back. Credentials are always named in full.
 const MAX_NAMED: usize = 20;
@@ -37,11 +38,35 @@ fn workloads(options: &RestoreOptions) -> &'static str {
 }
 
 pub(super) fn notes(options: &RestoreOptions, notes: &Notes) -> String {
-    let mut text = workloads(options).to_owned();
+    let mut text = workloads(options).to_owned() + &changed_settings(options, notes);
     if !options.is_drill {
         text += GRACE_PERIODS;
     }
     text + &exceptions(notes)
+}
+
+fn changed_settings(options: &RestoreOptions, notes: &Notes) -> String {
+    let heading = match options.settings_from {
+        Some(SettingsFrom::Moment) => {
+            "These settings changed after that moment, and are as they were then"
+        }
+        Some(SettingsFrom::End) | None => {
+            "These settings changed after that moment, and are as the backup's end has them"
+        }
+    };
+    list(heading, &notes.changed_settings, usize::MAX)
+}
+
+pub(super) fn inherited(settings: &Settings) -> String {
+    let fields = Vec::from_iter(
+        settings
+            .iter()
+            .map(|(it, _)| escape(&format!("--{}={}", it.flag, settings.shown(it)))),
+    );
+    line(
+        "The servers inherit these settings from ClusterSettings, and need no flags for them",
+        &fields,
+    )
 }
 
 pub fn exceptions(notes: &Notes) -> String {

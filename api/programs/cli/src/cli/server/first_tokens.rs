@@ -20,7 +20,7 @@ pub fn marker(data_dir: &Path) -> PathBuf {
 }
 
 /// Starts a task that waits for this server to serve.
-pub fn start(config: &Config) -> Result<()> {
+pub fn start(config: &Config, settings: &settings::Settings) -> Result<()> {
     let data_dir = config.data_dir.clone();
     if config.joined.is_some() || marker(&data_dir).exists() {
         return Ok(());
@@ -32,7 +32,7 @@ pub fn start(config: &Config) -> Result<()> {
         entry.cluster.get_or_insert_default().server = Some(url);
     }
     let client = Client::new(&kubeconfig, Some(ALIAS))?;
-    let url = match config.virtual_address() {
+    let url = match config.virtual_address(settings) {
         Some(address) => format!("https://{address}"),
         None => format!("https://{}", config.advertise),
     };

@@ -2,7 +2,6 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::time::Duration;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
@@ -10,6 +9,8 @@ use apiserver::secrets::KeyFile;
 use client::output::shell_quote;
 use security::authority;
 use security::authority::check::Usage;
+use settings::Settings;
+use settings::table::{CLUSTER_CIDR, ELECTION_TIMEOUT, SERVICE_CIDR};
 
 use super::{Args, first_tokens};
 use crate::address;
@@ -25,12 +26,12 @@ const RAFT_IDENTITY: &str = "node";
 const RESTORE_MARKER: &str = "restored";
 
 /// The first server keeps `--init` in its command, so an empty or unmounted disk would create a second cluster.
-pub async fn check_virtual_ip_is_free(args: &Args) -> Result<()> {
+pub async fn check_virtual_ip_is_free(args: &Args, settings: &Settings) -> Result<()> {
     let is_new = !args.data_dir.join(RAFT_IDENTITY).exists() && !args.ignore_other_cluster;
-    if let Some(ip) = args.virtual_ip.given().filter(|_| is_new)
+    if let Some(ip) = settings.virtual_ip().filter(|_| is_new)
         && server::is_in_use(
             (ip, args.port()).into(),
-            Duration::from_millis(args.tunables.election_timeout),
+            settings.duration(&ELECTION_TIMEOUT),
         )
         .await
     {
@@ -44,7 +45,7 @@ pub async fn check_virtual_ip_is_free(args: &Args) -> Result<()> {
 }
 
 /// Whether a server that does not join creates an empty cluster here.
-fn has_no_cluster(data_dir: &Path) -> bool {
+pub fn has_no_cluster(data_dir: &Path) -> bool {
     !data_dir.join(RAFT_IDENTITY).exists() && !data_dir.join(RESTORE_MARKER).exists()
 }
 
@@ -54,8 +55,8 @@ pub async fn check_default_ranges(args: &Args) -> Result<()> {
         return Ok(());
     }
 
-    let pods = args.tunables.cluster_cidr.as_deref();
-    let services = args.tunables.service_cidr.as_deref();
+    let pods = args.given.flags.last(&CLUSTER_CIDR);
+    let services = args.given.flags.last(&SERVICE_CIDR);
     match address::ranges::routed_default(pods, services).await? {
         Some(conflict) => bail!("{conflict}: {}", conflict.remedy()),
         None => Ok(()),
@@ -65,7 +66,7 @@ pub async fn check_default_ranges(args: &Args) -> Result<()> {
 /// A cluster that starts without a key stores its Secrets in clear, and no later key reaches those versions. `--init` has made one.
 pub fn require_secrets_key(config: &server::Config) -> Result<()> {
     let is_new = config.joined.is_none() && has_no_cluster(&config.data_dir);
-    if !is_new || config.security.encryption.has_key() {
+    if !is_new || config.encryption.has_key() {
         return Ok(());
     }
 
@@ -102,7 +103,7 @@ pub fn bootstrap(args: &Args) -> Result<Membership> {
     if !is_restored {
         pki.check_authority()?;
     }
-    if !args.tunables.security.encryption.is_given()
+    if !args.tunables.encryption.is_given()
         && let Some(advice) = crate::secret_keys::create(&directory.join("pki"))?
     {
         tracing::warn!("{advice}");
@@ -137,7 +138,7 @@ pub async fn join(args: &Args, given: Option<&Files>) -> Result<Membership> {
             data_dir: &args.data_dir,
             servers: &args.join,
             credential,
-            stores_secrets_key: !args.tunables.security.encryption.is_given(),
+            stores_secrets_key: !args.tunables.encryption.is_given(),
         };
         join::join_cluster(&join_request)
             .await

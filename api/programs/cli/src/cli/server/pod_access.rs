@@ -20,7 +20,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 const SELF_ASSIGNED_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 128, 0, 0), 9);
 
 /// A failure is logged and the server starts anyway: the machine's address may have changed since the flag was chosen.
-pub async fn start(config: &Config) {
+pub async fn start(config: &Config, settings: &settings::Settings) {
     let target = config.listen;
     let Some(ip) = config.pod_facing_ip.filter(|_| target.ip().is_loopback()) else {
         return;
@@ -32,7 +32,7 @@ pub async fn start(config: &Config) {
             relay(
                 listener,
                 target,
-                address::ranges::list(&config.cluster_cidr),
+                settings::ranges::list(&settings.cluster_cidr()),
             ),
         ))),
         Err(error) => {
@@ -95,7 +95,7 @@ mod tests {
             ("fd00::1", false),
             ("fd00:44::2", true),
         ] {
-            let pods = address::ranges::list("10.44.0.0/14,fd00:44::/56");
+            let pods = settings::ranges::list("10.44.0.0/14,fd00:44::/56");
             let allowed = is_allowed(source.parse().unwrap(), &pods, own);
             assert_eq!(allowed, expected, "{source}");
         }

@@ -1,13 +1,16 @@
-//! Renews a running server's certificate in its file, from where the server reloads it.
+//! Renews a running server's certificate in its file, from where the server reloads it: before it expires, and when the cluster's names change.
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use chrono::Utc;
-use security::authority::Authority;
 use security::authority::renewal::{self, Due};
+use security::authority::{Authority, check};
 use server::Config;
+use server::config::SettingsSource;
+use settings::table::SERVICE_CIDR;
+use settings::{Section, Setting, Settings, Stored};
 use tokio::time::{Instant, sleep};
 
 use super::{Args, setup};
@@ -16,12 +19,12 @@ use crate::cli::join::{self, Files};
 use crate::files;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const NAMES_RETRY: Duration = Duration::from_secs(2);
 
 /// The flags that the configuration does not keep.
 pub struct Renewal {
     /// The certificate was given with `--cert`.
     is_given: bool,
-    tls_san: Vec<String>,
     join: Vec<String>,
 }
 
@@ -29,7 +32,6 @@ impl Renewal {
     pub fn of(args: &Args) -> Self {
         Self {
             is_given: args.cert.is_some(),
-            tls_san: args.tls_san.clone(),
             join: args.join.clone(),
         }
     }
@@ -44,18 +46,24 @@ impl Renewal {
             paths.map(|path| path.and_then(|path| std::fs::read(path).ok()))
         };
         let (mut last, mut retry_at) = (read(), Instant::now());
+        let mut last_names = served(&config, config.settings.copy.clone());
         loop {
             sleep(CHECK_INTERVAL).await;
             let current = read();
             let [Some(ca), Some(certificate), _] = &current else {
                 continue;
             };
-            if current == last && Instant::now() < retry_at {
+            let names = served(&config, SettingsSource::read_copy(&config.data_dir));
+            let has_new_names = names != last_names && !self.is_given;
+            if current == last && !has_new_names && Instant::now() < retry_at {
                 continue;
             }
+
             let due = renewal::due(certificate, ca, Utc::now().timestamp());
-            if (due.is_some() || current[0] != last[0])
-                && let Err(error) = self.renew(&config, due).await
+            let lacks_name = !self.is_given
+                && check::first_missing_name(certificate, &names.served_names()).is_some();
+            if (due.is_some() || current[0] != last[0] || has_new_names || lacks_name)
+                && let Err(error) = self.renew(&config, &names, due, lacks_name).await
             {
                 let error = format!("{error:#}");
                 tracing::warn!(error, "failed to renew the server certificate; retrying");
@@ -63,20 +71,39 @@ impl Renewal {
             // A change by the operator in the meantime still counts as one.
             last = current;
             last[1] = std::fs::read(&config.cert).ok();
-            retry_at = Instant::now() + retry_after(due);
+            last_names = names;
+            // The server that signs may not have had the new names yet.
+            retry_at = Instant::now()
+                + if lacks_name {
+                    NAMES_RETRY
+                } else {
+                    retry_after(due)
+                };
         }
     }
 
-    /// `due` is None if only the CA bundle has changed, which `admin.kubeconfig` contains.
-    async fn renew(&self, config: &Config, due: Option<Due>) -> Result<()> {
+    /// `due` is None if only the names have changed, or the CA bundle, which `admin.kubeconfig` contains.
+    async fn renew(
+        &self,
+        config: &Config,
+        names: &Settings,
+        due: Option<Due>,
+        lacks_name: bool,
+    ) -> Result<()> {
         let membership = join::known(&config.data_dir)?.filter(|_| !self.is_given);
         match (membership, &config.ca_key, due) {
-            (Some(membership), _, _) if membership.has_authority_key => {
-                let (directory, listen) = (&config.data_dir, config.listen);
-                let mut names = self.tls_san.clone();
-                names.extend(crate::address::ranges::api_address(&config.service_cidr));
-                let shared = config.virtual_ip.as_ref().map(|it| it.address);
-                setup::issue_own_credentials(directory, listen, shared, &names, &membership)?;
+            (Some(membership), Some(ca_key), _)
+                if membership.has_authority_key || ca_key.ends_with("pki/ca.key") =>
+            {
+                setup::issue_own_credentials(&config.data_dir, config.listen, names, &membership)?;
+            }
+            _ if lacks_name => {
+                join::request_certificate(
+                    &config.data_dir,
+                    &self.servers(config).await,
+                    Duration::ZERO,
+                )
+                .await;
             }
             (_, _, None) => {}
             (_, Some(ca_key), Some(due)) => sign_again(config, ca_key, due)?,
@@ -96,6 +123,19 @@ impl Renewal {
         let voters = asked.map_or_default(|answer| answer.voters);
         [self.join.clone(), voters].concat()
     }
+}
+
+/// The settings that a certificate depends on. The running server keeps the copy current.
+fn served(config: &Config, copy: Option<Stored>) -> Settings {
+    let is_needed = |it: &Setting| it.section == Section::Address || *it == SERVICE_CIDR;
+    let flags = config.settings.counted_flags(copy.as_ref());
+    let flags = flags.only(|it| it.setting().is_some_and(is_needed));
+    // None of them names a file, and the command line has checked them.
+    let given = flags
+        .settings(security::documents::read)
+        .unwrap_or_default();
+    copy.map_or_default(|it| it.inherited().only(is_needed))
+        .overridden_by(&given)
 }
 
 fn sign_again(config: &Config, ca_key: &Path, due: Due) -> Result<()> {

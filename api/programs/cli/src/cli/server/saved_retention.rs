@@ -82,16 +82,6 @@ pub(in crate::cli) fn restore(saved: &Flags) -> Flags {
     flags
 }
 
-/// The same for one `--name=value` that a server has saved at its join.
-pub(super) fn restore_argument(argument: &str) -> String {
-    let restored = FLAGS.iter().find_map(|flag| {
-        let prefix = format!("--{}=", flag.name);
-        let value = flag.restore(argument.strip_prefix(&prefix)?)?;
-        Some(prefix + &value)
-    });
-    restored.unwrap_or_else(|| argument.to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -113,10 +103,6 @@ mod tests {
         ] {
             let mut restored = restore(&flags(name, Some(saved)));
             assert_eq!(restored, flags(name, Some(given)));
-            assert_eq!(
-                restore_argument(&format!("--{name}={saved}")),
-                format!("--{name}={given}")
-            );
 
             save(&mut restored);
             assert_eq!(restored, flags(name, Some(saved)));

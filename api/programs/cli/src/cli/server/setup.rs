@@ -1,6 +1,6 @@
 //! Turns the command line, and what the cluster told this server when it joined, into the server's configuration.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -9,10 +9,12 @@ use replica::QueueLimits;
 use replica::config::HistoryRetention;
 use security::authority::check::{self, Usage};
 use server::Config;
-use server::config::{Joined, Member, Snapshots};
+use server::config::{Joined, Member, SettingsSource, Snapshots};
+use settings::table::{TLS_SAN, VIRTUAL_IP};
+use settings::{Settings, ranges};
 
-use super::{Args, identity, settings};
-use crate::address::ranges;
+use super::{Args, console, identity, saved_flags};
+use crate::address::ranges::api_address;
 use crate::cli::certificate;
 use crate::cli::join::{self, Files, Membership};
 use crate::pki::Pki;
@@ -21,16 +23,17 @@ use client::kubeconfig::{ADMIN_FILE, ALIAS};
 use client::output::yaml;
 
 pub async fn config(args: Args) -> Result<Config> {
-    let settings = settings::of_flags(&args)?;
     server::release_ballast_if_full(&args.data_dir)?;
+    // Before anything is written to the data directory, and before a join.
+    let known = settings_source(&args, None).before_start()?;
+
     let given = match (args.ca.clone(), args.cert.clone(), args.key.clone()) {
         (Some(ca), Some(cert), Some(key)) => Some(Files { ca, cert, key }),
         _ => None,
     };
     let membership = if args.init {
-        // Before anything is written to the data directory.
-        address_ranges(&args, None)?;
-        identity::check_virtual_ip_is_free(&args).await?;
+        check_ranges(&known)?;
+        identity::check_virtual_ip_is_free(&args, &known).await?;
         Some(identity::bootstrap(&args)?)
     } else if args.initial_cluster.is_empty() {
         Some(identity::join(&args, given.as_ref()).await?)
@@ -39,20 +42,17 @@ pub async fn config(args: Args) -> Result<Config> {
     };
     let (name, advertise) = name_and_address(&args, membership.as_ref())?;
     let listen = args.listener(&advertise);
-    let (cluster_cidr, service_cidr) = address_ranges(&args, membership.as_ref())?;
-    let api_address = ranges::api_address(&service_cidr);
-    let own_ranges = [&*cluster_cidr, &*service_cidr];
-    let virtual_ip = args
-        .virtual_ip
-        .resolve(&membership, (&advertise, listen), own_ranges)?;
-    let shared = virtual_ip.as_ref().map(|it| it.address);
+    let source = settings_source(&args, membership.as_ref());
+    let settings = source.before_start()?;
+    check_ranges(&settings)?;
+
+    let adds_names = given.is_none();
     // A server that joined without the CA's key may have got it from `reckon backup restore-keys`.
     let has_key_file = args.ca_key.is_none() && args.data_dir.join("pki/ca.key").exists();
     let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
         (None, Some(membership)) if membership.has_authority_key || has_key_file => {
-            let names = Vec::from_iter(args.tls_san.iter().chain(&api_address).cloned());
-            let ca_key = issue_own_credentials(&args.data_dir, listen, shared, &names, membership)?;
+            let ca_key = issue_own_credentials(&args.data_dir, listen, &settings, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
@@ -63,26 +63,14 @@ pub async fn config(args: Args) -> Result<Config> {
     let host = address::host_of(&advertise);
     certificate::report_mismatches(&files, Usage::Server { name: &name, host });
     if ca_key.is_none() {
-        require_names(&files, "--tls-san name", &args.tls_san)?;
-        let shared = shared.map(|ip| ip.to_string());
-        require_names(&files, "virtual IP", shared.as_slice())?;
+        require_names(&files, &source.given(source.copy.as_ref())?)?;
     }
-    if let Some(address) = api_address
+    if let Some(address) = api_address(&settings.service_cidr())
         && std::fs::read(&files.cert).is_ok_and(|chain| !check::has_name(&chain, &address))
     {
         tracing::warn!(%address, "the server's certificate lacks the address of the Service default/kubernetes, which pods verify");
     }
 
-    let admitting_flags = membership
-        .as_ref()
-        .and_then(|membership| membership.flags.as_ref())
-        .map(|flags| {
-            Vec::from_iter(
-                flags
-                    .iter()
-                    .map(|it| super::saved_retention::restore_argument(it)),
-            )
-        });
     let (members, joined) = match membership {
         Some(membership) if args.init && membership.id == identity::FIRST_ID => {
             (vec![(membership.name, membership.address)], None)
@@ -97,8 +85,7 @@ pub async fn config(args: Args) -> Result<Config> {
         .manifests_dir
         .unwrap_or_else(|| args.data_dir.join(server::manifests::DIRECTORY));
     let tunables = args.tunables;
-    let mut security = tunables.security.config();
-    security.encryption = tunables.security.encryption.config(&files.ca)?;
+    let encryption = tunables.encryption.config(&files.ca)?;
     let mut config = Config {
         name,
         data_dir: args.data_dir,
@@ -110,13 +97,9 @@ pub async fn config(args: Args) -> Result<Config> {
         cert: files.cert,
         key: files.key,
         ca_key: args.ca_key.or(ca_key),
-        node_grace_s: tunables.node_grace,
-        default_not_ready_toleration_s: tunables.default_not_ready_toleration_seconds,
-        service_cidr,
-        cluster_cidr,
+        adds_names,
+        settings: source,
         pod_facing_ip: args.pod_facing_ip,
-        load_balancer: !tunables.no_load_balancer,
-        default_storage_class: !tunables.no_default_storage_class,
         retention: HistoryRetention::of_flags(
             tunables.history_retention,
             tunables.ephemeral_history_retention,
@@ -126,61 +109,49 @@ pub async fn config(args: Args) -> Result<Config> {
             keep_entries: tunables.snapshot_keep_entries,
             keep_bytes: tunables.snapshot_keep_bytes,
         },
-        archive: tunables.archive,
-        archive_policy: archive::Policy {
-            retention_s: tunables.archive_retention,
-            ..archive::Policy::default()
-        },
+        archive_policy: archive::Policy::default(),
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
         scrub_rate: tunables.scrub_rate,
         max_walk: None,
-        virtual_ip,
+        virtual_ip_interface: args.virtual_ip_interface,
         manual_upgrade: tunables.manual_upgrade,
         packs_history: !tunables.no_packing,
         manifests_dir: Some(manifests_dir),
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
-        election_timeout_ms: tunables.election_timeout,
         max_outcomes: Config::MAX_OUTCOMES,
-        security,
+        encryption,
+        console: Some(console::pages),
         recovery: None,
         mirror: None,
         archive_store: None,
         ignore_other_cluster: args.ignore_other_cluster,
         no_controllers: args.no_controllers,
     };
-    config.recovery = Some(settings::complete(settings, &config));
-    if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
-        tracing::warn!(
-            own = config.flags().join(" "),
-            theirs = theirs.join(" "),
-            "cluster-wide flags differ from those of the server that accepted the join; the leader's flags apply"
-        );
-    }
+    config.recovery = Some(saved_flags::of_server(
+        &config,
+        &settings,
+        &args.given.from_environment,
+    ));
     Ok(config)
 }
 
-/// The pod and Service ranges: from the flags, else from the server that accepted the join, else the defaults.
-fn address_ranges(args: &Args, membership: Option<&Membership>) -> Result<(String, String)> {
-    let choose = |own: &Option<String>, flag: &str, default: &str| {
-        let theirs = membership.and_then(|membership| membership.flags.as_ref());
-        let mut theirs = theirs.into_iter().flatten();
-        let inherited = theirs.find_map(|theirs| theirs.strip_prefix(flag));
-        own.as_deref().or(inherited).unwrap_or(default).to_owned()
-    };
-    let tunables = &args.tunables;
-    let pods = choose(
-        &tunables.cluster_cidr,
-        "--cluster-cidr=",
-        Config::CLUSTER_CIDR,
-    );
-    let services = choose(
-        &tunables.service_cidr,
-        "--service-cidr=",
-        Config::SERVICE_CIDR,
-    );
-    ranges::check(Some(&pods), Some(&services))?;
-    Ok((pods, services))
+/// A copy of the settings in a directory without a cluster is a former cluster's.
+fn settings_source(args: &Args, membership: Option<&Membership>) -> SettingsSource {
+    let has_cluster = !args.join.is_empty() || !identity::has_no_cluster(&args.data_dir);
+    let from_join = membership.and_then(|it| it.flags.as_deref());
+    SettingsSource {
+        flags: args.given.flags.or(&args.given.from_environment),
+        from_join: SettingsSource::taken_at_join(from_join.unwrap_or_default()),
+        copy: SettingsSource::read_copy(&args.data_dir).filter(|_| has_cluster),
+    }
+}
+
+fn check_ranges(settings: &Settings) -> Result<(), ranges::Mismatch> {
+    ranges::check(
+        Some(&settings.cluster_cidr()),
+        Some(&settings.service_cidr()),
+    )
 }
 
 /// The server's name and its advertised `host:port`.
@@ -217,8 +188,7 @@ fn name_and_address(args: &Args, membership: Option<&Membership>) -> Result<(Str
 pub(super) fn issue_own_credentials(
     data_dir: &Path,
     listen: SocketAddr,
-    virtual_ip: Option<IpAddr>,
-    tls_san: &[String],
+    settings: &Settings,
     membership: &Membership,
 ) -> Result<PathBuf> {
     let ca = join::files(data_dir).ca;
@@ -230,13 +200,15 @@ pub(super) fn issue_own_credentials(
         );
     }
     let pki = Pki::open(data_dir, None, SystemTime::now().into())?;
-    let mut hosts = tls_san.to_vec();
+    let mut hosts = settings.served_names();
+    hosts.extend(api_address(&settings.service_cidr()));
     hosts.push(address::host_of(&membership.address).to_owned());
     hosts.push(address::of_listener(listen).ip().to_string());
-    hosts.extend(virtual_ip.map(|ip| ip.to_string()));
     pki.server("server", &membership.name, &hosts)?;
     let path = data_dir.join(ADMIN_FILE);
-    let shared = virtual_ip.map(|ip| (ALIAS, SocketAddr::new(ip, listen.port()).to_string()));
+    let shared = settings
+        .virtual_ip()
+        .map(|ip| (ALIAS, SocketAddr::new(ip, listen.port()).to_string()));
     let own = (membership.name.as_str(), membership.address.clone());
     let servers = shared.into_iter().chain([own]);
     let servers =
@@ -246,12 +218,16 @@ pub(super) fn issue_own_credentials(
     Ok(pki.authority_key())
 }
 
-/// On a server that does not sign its own certificate, further names can only be checked.
-fn require_names(files: &Files, what: &str, names: &[String]) -> Result<()> {
+/// On a server that does not sign its own certificate, the names of its flags can only be checked.
+fn require_names(files: &Files, given: &Settings) -> Result<()> {
     let path = files.cert.display();
-    for name in names {
+    for (setting, what) in [(&TLS_SAN, "--tls-san name"), (&VIRTUAL_IP, "virtual IP")] {
+        let names = given.only(|it| it == setting).served_names();
+        if names.is_empty() {
+            continue;
+        }
         let chain = std::fs::read(&files.cert).with_context(|| format!("failed to read {path}"))?;
-        if !check::has_name(&chain, &name.replacen('*', "any", 1)) {
+        if let Some(name) = check::first_missing_name(&chain, &names) {
             bail!(
                 "{path} does not include the {what} {name}, and only a server started with --init or a server token can add it"
             );

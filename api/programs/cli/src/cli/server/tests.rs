@@ -195,7 +195,34 @@ fn a_retention_flag_needs_its_unit_and_is_saved_as_every_release_reads_it() {
         let error = parse(flag, refused).err().unwrap().to_string();
         assert!(error.contains(flag) && error.contains(spelling), "{error}");
 
-        let settings = settings::of_flags(&parse(flag, accepted).unwrap().args).unwrap();
+        let settings = saved_flags::of_flags(&parse(flag, accepted).unwrap().args.given.flags);
         assert_eq!(settings.flags[flag.trim_start_matches('-')], [saved]);
     }
+}
+
+#[test]
+fn the_table_classes_every_flag() {
+    let command = Args::augment_args(clap::Command::new("server"));
+    let mut flags = Vec::from_iter(command.get_arguments().filter_map(clap::Arg::get_long));
+    let mut classed = Vec::from_iter(settings::table::FLAGS.iter().map(|flag| flag.name));
+    flags.sort_unstable();
+    classed.sort_unstable();
+    assert_eq!(
+        flags, classed,
+        "add each flag to api/base/settings/src/table.rs"
+    );
+}
+
+#[test]
+fn only_given_flags_are_saved_and_none_of_one_start() {
+    let line = "reckon --init --name a --no-controllers --max-level 10 --authorization-mode AlwaysAllow --node-grace 1m \
+        --no-load-balancer --enable-bootstrap-token-auth=false --tls-san b,C --audit-policy-file /p --audit-log-path - \
+        --virtual-ip 10.0.0.10 --scrub-rate 0 --secrets-key-file /k";
+    let saved = saved_flags::of_flags(&Line::parse_from(line.split_whitespace()).args.given.flags);
+    let expected = json!({
+        "audit-log-path": ["-"], "enable-bootstrap-token-auth": ["false"], "no-load-balancer": [], "node-grace": ["60"],
+        "scrub-rate": ["0"], "tls-san": ["b,c"], "virtual-ip": ["10.0.0.10"],
+    });
+    assert_eq!(json!(saved.flags), expected);
+    assert_eq!(json!(saved.file_flags), json!({"audit-policy-file": "/p"}));
 }

@@ -9,7 +9,7 @@ use super::tree;
 use crate::installation::{Part, Role, process_with_open};
 
 /// `*` stands for a number or an id.
-const OF_SERVER: &str = "access-unwritten admin.kubeconfig agent-token ballast damaged deciding fenced front-proxy.json living lock log \
+const OF_SERVER: &str = "access-unwritten admin.kubeconfig agent-token ballast cluster-settings.json damaged deciding fenced front-proxy.json living lock log \
     manifests moves node pki received-* received-snapshot-* recovery-bundles restored scrub secret-keyring server-token settings snapshot \
     snapshot-* snapshot-copy-* state state.current superseded token-signing.key";
 const OF_AGENT: &str = "agent.lock claims.json cluster-name.json cni containerd containerd.d csi.json defaults.json devices.json images \

@@ -53,7 +53,7 @@ impl Scene {
             let file = folder.path().join(name);
             fs::write(&file, &line).unwrap();
             let mut setup = setup.clone();
-            setup.security.encryption.key_file = Some(KeyFile::Path(file));
+            setup.encryption.key_file = Some(KeyFile::Path(file));
             let mut place = Place {
                 setup,
                 authority: (
@@ -478,8 +478,8 @@ async fn with_a_kms_the_key_opens_the_ca_and_the_secrets_need_the_kms() {
         Archive::in_memory(),
         Setup::default(),
     );
-    setup.security.encryption.kms_endpoint = Some(kms::serve(&folder.path().join("kms")).0);
-    let kms = security::encryption::wrappers(&setup.security.encryption).unwrap();
+    setup.encryption.kms_endpoint = Some(kms::serve(&folder.path().join("kms")).0);
+    let kms = security::encryption::wrappers(&setup.encryption).unwrap();
     let scene = Scene::start(&["s1"], setup).await;
     let (key, _) = scene.new_key().await;
     scene.back_up(&archive).await;

@@ -1,7 +1,7 @@
 //! An extension API server that trusts only what `extension-apiserver-authentication` publishes.
 
 use super::fixture::{
-    Handler, answer, await_answer, body_of, ca, create, file, get, grant, mock, send, start,
+    Handler, answer, await_answer, body_of, ca, create, file, flag, get, grant, mock, send, start,
 };
 use crate::wiring::listener::fixture::{ADMIN, Client, Server, issue};
 use apiserver::response::Body;
@@ -14,7 +14,6 @@ use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use security::config::{AuthenticationConfig, FrontProxyConfig};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -257,14 +256,11 @@ async fn availability_names_what_is_missing_and_a_given_certificate_is_used() {
     let proxy_ca = ca("proxy");
     let (certificate, key) = issue(&proxy_ca, "aggregator", "none");
     let files = [proxy_ca.pem(), certificate.pem(), key.serialize_pem()].map(file);
-    let server = start(AuthenticationConfig {
-        front_proxy: Some(FrontProxyConfig {
-            ca: files[0].path().into(),
-            ..Default::default()
-        }),
-        proxy_client: Some((files[1].path().into(), files[2].path().into())),
-        ..Default::default()
-    });
+    let server = start(vec![
+        flag("requestheader-client-ca-file", &files[0]),
+        flag("proxy-client-cert-file", &files[1]),
+        flag("proxy-client-key-file", &files[2]),
+    ]);
     let server = server.await.unwrap();
     let mut admin = server.http2(ADMIN).await;
     let port = mock(

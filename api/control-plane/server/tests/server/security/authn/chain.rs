@@ -1,15 +1,14 @@
 //! Client certificates, anonymous requests and the front proxy.
 
 use super::fixture::{
-    CREDENTIAL_ID, await_answer, ca, configuration, file, get, grant, send, start, whoami,
+    CREDENTIAL_ID, await_answer, ca, configuration, file, flag, get, grant, send, start, whoami,
 };
 use crate::wiring::listener::fixture::{ADMIN, Client, Server, issue, limits};
 use aws_lc_rs::digest::{SHA256, digest};
 use http::Request;
 use rcgen::{CertificateParams, DnType, KeyPair};
-use security::config::{AuthenticationConfig, FrontProxyConfig};
 use serde_json::{Value, json};
-use server::config::Config;
+use server::config::{Config, SettingsSource};
 
 const INFO: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
 
@@ -17,10 +16,7 @@ const INFO: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
 async fn no_binding_opens_more_paths_to_anonymous_requests() {
     let anonymous = json!({"enabled": true, "conditions": [{"path": INFO}]});
     let config = file(configuration(json!({"anonymous": anonymous})));
-    let server = start(AuthenticationConfig {
-        file: Some(config.path().into()),
-        ..Default::default()
-    });
+    let server = start(vec![flag("authentication-config", &config)]);
     let server = server.await.unwrap();
     let mut client = server.http2(None).await;
     assert_eq!(get(&mut client, INFO, &[]).await.0, 403);
@@ -52,10 +48,7 @@ async fn no_binding_opens_more_paths_to_anonymous_requests() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_anonymous_access_only_joining_needs_no_credentials() {
     let config = file(configuration(json!({"anonymous": {"enabled": false}})));
-    let server = start(AuthenticationConfig {
-        file: Some(config.path().into()),
-        ..Default::default()
-    });
+    let server = start(vec![flag("authentication-config", &config)]);
     let server = server.await.unwrap();
     let mut client = server.http2(None).await;
     for (path, expected) in [("/livez", 401), ("/apis", 401), ("/reckon/v1/ca", 200)] {
@@ -67,17 +60,14 @@ async fn without_anonymous_access_only_joining_needs_no_credentials() {
 async fn certificates_name_a_user_or_a_front_proxy_and_never_both() {
     let proxy_ca = ca("proxy");
     let ca_file = file(proxy_ca.pem());
-    let server = start(AuthenticationConfig {
-        front_proxy: Some(FrontProxyConfig {
-            ca: ca_file.path().into(),
-            allowed_names: vec!["proxy".into()],
-            username_headers: vec!["X-User".into()],
-            uid_headers: vec!["X-Uid".into()],
-            group_headers: vec!["X-Group".into()],
-            extra_prefixes: vec!["X-Extra-".into()],
-        }),
-        ..Default::default()
-    });
+    let server = start(vec![
+        flag("requestheader-client-ca-file", &ca_file),
+        "--requestheader-allowed-names=proxy".into(),
+        "--requestheader-username-headers=X-User".into(),
+        "--requestheader-uid-headers=X-Uid".into(),
+        "--requestheader-group-headers=X-Group".into(),
+        "--requestheader-extra-headers-prefix=X-Extra-".into(),
+    ]);
     let server = server.await.unwrap();
     let connect = async |pair| Client::on(server.tls_showing(Some(&pair)).await.unwrap()).await;
     let headers = [
@@ -165,10 +155,8 @@ async fn certificates_name_a_user_or_a_front_proxy_and_never_both() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unsafe_or_invalid_configuration_stops_the_start() {
     let same_ca = |config: &mut Config| {
-        config.security.authentication.front_proxy = Some(FrontProxyConfig {
-            ca: config.ca.clone(),
-            ..Default::default()
-        });
+        let flag = format!("--requestheader-client-ca-file={}", config.ca.display());
+        config.settings = SettingsSource::of_arguments([flag]);
     };
     let error = Server::start_with(limits(), &same_ca).await.err().unwrap();
     assert!(
@@ -179,12 +167,9 @@ async fn an_unsafe_or_invalid_configuration_stops_the_start() {
     let config = file(configuration(
         json!({"jwt": [{"issuer": {"url": "id.example"}}]}),
     ));
-    let server = start(AuthenticationConfig {
-        file: Some(config.path().into()),
-        ..Default::default()
-    });
+    let server = start(vec![flag("authentication-config", &config)]);
     let expected = format!(
-        "{}: jwt[0].issuer.url: must be an https URL",
+        "--authentication-config {}: jwt[0].issuer.url: must be an https URL",
         config.path().display()
     );
     assert_eq!(server.await.err(), Some(expected));

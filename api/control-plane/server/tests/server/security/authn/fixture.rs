@@ -13,9 +13,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use security::config::AuthenticationConfig;
 use serde_json::{Value, json};
-use server::config::Config;
+use server::config::{Config, SettingsSource};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,8 +53,13 @@ pub fn configuration(mut fields: Value) -> String {
     fields.to_string()
 }
 
-pub async fn start(authentication: AuthenticationConfig) -> Result<Server, String> {
-    let configure = |config: &mut Config| config.security.authentication = authentication.clone();
+/// `--NAME=PATH`
+pub fn flag(name: &str, file: &NamedTempFile) -> String {
+    format!("--{name}={}", file.path().display())
+}
+
+pub async fn start(flags: Vec<String>) -> Result<Server, String> {
+    let configure = |config: &mut Config| config.settings = SettingsSource::of_arguments(&flags);
     Server::start_with(limits(), &configure).await
 }
 

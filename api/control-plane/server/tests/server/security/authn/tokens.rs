@@ -1,8 +1,8 @@
 //! Bootstrap tokens, OIDC and the token webhook.
 
 use super::fixture::{
-    CREDENTIAL_ID, Handler, answer, await_answer, body_of, ca, configuration, create, file, get,
-    mock, send, start, whoami_with,
+    CREDENTIAL_ID, Handler, answer, await_answer, body_of, ca, configuration, create, file, flag,
+    get, mock, send, start, whoami_with,
 };
 use crate::wiring::listener::fixture::ADMIN;
 use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
@@ -11,7 +11,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use rcgen::KeyPair;
-use security::config::{AuthenticationConfig, TokenWebhookConfig};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -166,10 +165,7 @@ async fn oidc_tokens_are_verified_and_keys_and_issuers_change_without_a_restart(
         })
     };
     let config = file(configuration(json!({"jwt": [issuer("a")]})));
-    let server = start(AuthenticationConfig {
-        file: Some(config.path().into()),
-        ..Default::default()
-    });
+    let server = start(vec![flag("authentication-config", &config)]);
     let server = server.await.unwrap();
     let mut client = server.http2(None).await;
     let now = jsonwebtoken::get_current_timestamp();
@@ -318,14 +314,11 @@ async fn the_token_webhook_is_cached_and_its_failure_refuses() {
         "users": [{"name": "u", "user": {"token": "of-the-server"}}],
     });
     let kubeconfig = file(kubeconfig.to_string());
-    let server = start(AuthenticationConfig {
-        token_webhook: Some(TokenWebhookConfig {
-            kubeconfig: kubeconfig.path().into(),
-            version: "v1".into(),
-            cache_ttl: TTL,
-        }),
-        ..Default::default()
-    });
+    let server = start(vec![
+        flag("authentication-token-webhook-config-file", &kubeconfig),
+        "--authentication-token-webhook-version=v1".into(),
+        format!("--authentication-token-webhook-cache-ttl={}", TTL.as_secs()),
+    ]);
     let server = server.await.unwrap();
     let mut client = server.http2(None).await;
     let ann = json!({"username": "ann", "uid": "7", "groups": ["dev", "system:authenticated"], "extra": {"k": ["v"]}});

@@ -47,7 +47,8 @@ async fn a_validating_webhook_gets_credentials_and_the_uid_of_a_new_object() {
             .to_string(),
     );
     let configure = |config: &mut Config| {
-        config.security.admission_control_file = Some(admission.path().into())
+        let flag = super::fixture::flag("admission-control-config-file", &admission);
+        config.settings = server::config::SettingsSource::of_arguments([flag]);
     };
     let server = Server::start_with(limits(), &configure).await.unwrap();
 

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::harness::{MAPS, Setup, server_with};
-use ::security::config::AuthorizationConfig;
 use bytes::Bytes;
 use http::Response;
 use http_body_util::BodyExt;
@@ -54,21 +53,24 @@ async fn answer(request: Request<Incoming>, seen: Specs) -> http::Result<Respons
     response.body(Full::new(review.to_string().into()))
 }
 
-fn setup(authorization: AuthorizationConfig) -> Setup {
-    let mut setup = Setup::default();
-    setup.security.authorization = authorization;
-    setup
+fn setup(flags: Vec<String>) -> Setup {
+    Setup {
+        flags,
+        ..Setup::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn admission_gets_the_answer_of_an_uncached_webhook() {
     let folder = tempfile::tempdir().unwrap();
     let (kubeconfig, specs) = webhook(folder.path()).await;
-    let config = AuthorizationConfig {
-        webhook_file: Some(kubeconfig),
-        authorized_ttl: Some(Duration::ZERO),
-        ..AuthorizationConfig::default()
-    };
+    let config = vec![
+        format!(
+            "--authorization-webhook-config-file={}",
+            kubeconfig.display()
+        ),
+        "--authorization-webhook-cache-authorized-ttl=0".to_owned(),
+    ];
     let server = &server_with(setup(config)).await;
     let (post, wide) = (
         format!("POST {ROLES}"),
@@ -105,10 +107,7 @@ async fn a_configuration_sets_order_conditions_and_failure_policy_and_is_reloade
         std::fs::write(&path, config.to_string()).unwrap();
     };
     write("Deny", "RBAC");
-    let config = AuthorizationConfig {
-        file: Some(path.clone()),
-        ..AuthorizationConfig::default()
-    };
+    let config = vec![format!("--authorization-config={}", path.display())];
     let server = &server_with(setup(config)).await;
     for user in ["bob", "eve", "max", "joe"] {
         grant(server, user, &[rule(&["list"], &["configmaps"])]).await;
@@ -150,7 +149,8 @@ async fn a_configuration_sets_order_conditions_and_failure_policy_and_is_reloade
         5
     );
 
-    write("NoOpinion", "AlwaysAllow");
+    // An invalid file leaves the chain as it is.
+    write("NoOpinion", "ABAC");
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     get(server, "max", MAPS, 500).await;
     write("NoOpinion", "RBAC");

@@ -24,7 +24,7 @@ async fn an_unreadable_secret_holds_up_only_its_pods_and_is_sent_once_the_key_is
     });
     let setups = [&right, &right, &wrong].map(|path| {
         let mut setup = Setup::default();
-        setup.security.encryption.key_file = Some(KeyFile::Path(path.clone()));
+        setup.encryption.key_file = Some(KeyFile::Path(path.clone()));
         setup
     });
     let servers = cluster_of(setups.into()).await;

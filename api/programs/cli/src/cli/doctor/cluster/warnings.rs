@@ -11,7 +11,24 @@ const MAX_ARCHIVE_LAG_S: u64 = 60;
 const OTHER_REMEDY: &str = "read that server's log, and operate/troubleshooting.md in the manual";
 
 /// A phrase of a warning, its check, and the separator after which the warning gives its remedy.
-const KINDS: [(&str, Check, &str); 3] = [
+const KINDS: [(&str, Check, &str); 8] = [
+    (" overrides the cluster's settings: ", Check::Health, ". "),
+    (
+        " lacks what the cluster's settings need: ",
+        Check::Health,
+        ". ",
+    ),
+    (
+        " cannot apply the cluster's settings: ",
+        Check::Health,
+        ". ",
+    ),
+    (
+        " needs a restart for the cluster's settings ",
+        Check::Health,
+        ". ",
+    ),
+    (" differs between the servers ", Check::Health, ". "),
     ("'s certificate expires at ", Check::Certificates, ". "),
     ("'s wall clock is ", Check::Clock, ". "),
     (", below its reserve of ", Check::DiskSpace, ": "),

@@ -104,7 +104,7 @@ impl Cluster {
         let (code, answer) = joining.await;
         assert_eq!(code, 200, "{answer}");
         let mut setup = self.setup.clone();
-        setup.security.encryption.key_file = Some(KeyFile::Path(self.scene.path("s1")));
+        setup.encryption.key_file = Some(KeyFile::Path(self.scene.path("s1")));
         let place = Place {
             joined: Some(Joined {
                 id: answer["id"].as_u64().unwrap(),

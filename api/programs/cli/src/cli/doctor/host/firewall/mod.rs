@@ -145,7 +145,7 @@ fn dropped(port: &Port, interface: &str, by: &str) -> Row {
             "the pod bridge",
             format!(
                 "add a rule that admits it from the pods' addresses; with ufw, 'ufw allow from {} to any port 53'",
-                server::Config::CLUSTER_CIDR
+                settings::ranges::PODS
             ),
         ),
     };
