@@ -1,6 +1,7 @@
 //! Runs the commands of docs/operate/recovery.md on three hosts, compares their output with the page's, and checks the data.
 //!
-//! Each host has its own /var/lib, and all share /srv. Only the addresses and the token are substituted, and `scp` copies locally.
+//! Each host has its own /var/lib and /etc/reckon, and all share /srv. Only the addresses and the token are substituted, `scp` copies
+//! locally, and the unit's command stands for its start.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -20,6 +21,8 @@ const ARCHIVE: &str = "--archive file:///srv/backups";
 /// The page's addresses, and those of the hosts.
 const NETWORKS: (&str, &str) = ("10.0.0.", "198.51.100.");
 const PROCESS: &str = "reckon";
+const START_UNIT: &str = "systemctl enable --now reckon-server";
+const UNIT_COMMAND: &str = "reckon server --config /etc/reckon/server.toml";
 const OBJECTS: &str = "kubectl get secret/db configmap/settings deployment/web -n shop -o json";
 
 struct Machines {
@@ -31,8 +34,13 @@ impl Machines {
     /// Three voters with some objects, all of which are in the backup.
     fn with_cluster() -> Self {
         let hosts = Hosts::new(&SERVERS);
-        for folder in ["bin", "srv", "server-1/lib", "server-2/lib", "server-3/lib"] {
+        for folder in ["bin", "srv"] {
             fs::create_dir(hosts.path(folder)).unwrap();
+        }
+        for name in SERVERS {
+            for folder in ["lib", "etc/reckon", "over-etc/reckon"] {
+                fs::create_dir_all(hosts.host(name).path(folder)).unwrap();
+            }
         }
         symlink(
             fs::canonicalize(reckon()).unwrap(),
@@ -51,9 +59,7 @@ impl Machines {
         for name in &SERVERS[1..] {
             all.start(
                 name,
-                &format!(
-                    "reckon server --join https://10.0.0.1:6443 --token $SERVER_TOKEN {ARCHIVE}"
-                ),
+                "reckon server --join https://10.0.0.1:6443 --token $SERVER_TOKEN",
             );
             // The page lists the servers in the order of their joins.
             all.eventually("server-1", &format!("reckon member list | grep {name}"));
@@ -92,6 +98,7 @@ impl Machines {
         let script = script.replace("server-1:/var/lib", &format!("{shared}/server-1/lib"));
         let script = format!(
             "exec 2>&1; cd {home}; mount --bind lib /var/lib; mount --bind {shared}/srv /srv
+             mount -t overlay overlay -o lowerdir={home}/over-etc:/etc /etc; mount --bind etc/reckon /etc/reckon
              export HOME={home} PATH={shared}/bin:$PATH KUBECONFIG=/var/lib/reckon/admin.kubeconfig SERVER_TOKEN='{token}'
              scp() {{ cp \"$@\"; }}
              {script}"
@@ -147,7 +154,7 @@ impl Machines {
         }
     }
 
-    /// Runs each block of a section on the host that was last named, as in "On `server-1`". An `sh` block starts a server.
+    /// Runs each block of a section on the hosts that were last named, as in "On `server-1`". An `sh` block starts a server.
     fn follow(&mut self, heading: &str) {
         let page = fs::read_to_string(PAGE).unwrap();
         let section = page
@@ -155,22 +162,34 @@ impl Machines {
             .find(|it| it.starts_with(heading))
             .unwrap();
         let parts = Vec::from_iter(section.split("```"));
-        let mut host = "";
+        let mut hosts = Vec::new();
         for [text, block] in parts.as_chunks().0 {
-            let named = SERVERS
-                .into_iter()
-                .filter_map(|name| Some((text.rfind(&format!("n `{name}`"))?, name)));
-            host = named.max().map_or(host, |(_, name)| name);
-            match block.split_once('\n').unwrap() {
-                ("sh", command) => self.start(host, command),
-                ("console", session) => {
-                    for step in format!("\n{session}").split("\n$ ").skip(1) {
-                        let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
-                        self.step(host, command, shown);
-                    }
-                }
-                (language, _) => panic!("a block of {language} is not run"),
+            let paragraph = text.trim_end().rsplit("\n\n").next().unwrap();
+            let is_named = |name: &&str| paragraph.contains(&format!("n `{name}`"));
+            let named = Vec::from_iter(SERVERS.into_iter().filter(is_named));
+            if !named.is_empty() {
+                hosts = named;
             }
+            for host in &hosts {
+                self.run_block(host, block);
+            }
+        }
+    }
+
+    fn run_block(&mut self, host: &str, block: &str) {
+        match block.split_once('\n').unwrap() {
+            ("sh", command) => self.start(host, &command.replace(START_UNIT, UNIT_COMMAND)),
+            ("toml", text) => {
+                let path = self.hosts.host(host).path("etc/reckon/server.toml");
+                fs::write(path, text.replace(NETWORKS.0, NETWORKS.1)).unwrap();
+            }
+            ("console", session) => {
+                for step in format!("\n{session}").split("\n$ ").skip(1) {
+                    let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
+                    self.step(host, command, shown);
+                }
+            }
+            (language, _) => panic!("a block of {language} is not run"),
         }
     }
 

@@ -19,6 +19,7 @@ from .record import Credential, Record, Version
 PATIENCE_S = 120
 # The archive's URL in the manual's examples.
 EXAMPLE_URL = "s3://backups/reckon"
+EXAMPLE_DIRECTORY = "file:///srv/backups"
 
 
 class Cluster:
@@ -27,7 +28,7 @@ class Cluster:
         self.choices = choices
         self.cleanup = cleanup
         self.record = Record()
-        self.url = "file:///srv/backups"
+        self.url = EXAMPLE_DIRECTORY
         self.machines_made = 0
         self.workstation = Machine(folder, "workstation", cleanup)
         self.workstation.connect("10.0.0.100")
@@ -42,8 +43,8 @@ class Cluster:
         machine = Machine(self.folder, f"server-{self.machines_made}", self.cleanup)
         machine.connect(f"10.0.0.{self.machines_made}")
         (setting,) = manual.blocks("operate/backup.md", "Set up continuous backups", 1, "toml")
-        require(tomllib.loads(setting.text) == {"archive": EXAMPLE_URL}, f"the manual configures more than the archive: {setting.text}")
-        (machine.disk / "etc/reckon/server.toml").write_text(setting.replacing(EXAMPLE_URL, self.url).text)
+        require(tomllib.loads(setting.text) == {"archive": EXAMPLE_DIRECTORY}, f"the manual configures more than the archive: {setting.text}")
+        (machine.disk / "etc/reckon/server.toml").write_text(setting.replacing(EXAMPLE_DIRECTORY, self.url).text)
         return machine
 
     def script(self, block: Block, cast: list[Machine]) -> str:

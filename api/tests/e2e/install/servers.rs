@@ -67,7 +67,7 @@ fn servers_join_with_one_command_and_outlive_the_first() {
     site.wait_for_voters(2, 2);
     let created = site.admin_json(2, "token create server");
     // The reserve comes from the environment. The pod range is inherited, so it is not printed.
-    assert_eq!(created["flags"], json!(["--disk-reserve=100Mi"]));
+    assert_eq!(created["flags"], json!(["--disk-reserve=104857600"]));
     let later = created["token"].as_str().unwrap();
     let through = format!("{},{}", site.url(1), site.url(3));
     let fourth = site.server(
