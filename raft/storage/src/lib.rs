@@ -10,5 +10,5 @@ mod sizes;
 mod wal;
 
 pub use self::rocksdb::write_stall::write_stall_time;
-pub use data_dir::FileDirectory;
 pub use data_dir::ballast::release_ballast_if_full;
+pub use data_dir::{FileDirectory, small_file};

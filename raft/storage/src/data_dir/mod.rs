@@ -4,8 +4,8 @@
 //! renamed before it is deleted, so a half-deleted one is never opened.
 
 pub(crate) mod ballast;
-mod checksum;
 mod lock;
+pub mod small_file;
 #[cfg(test)]
 mod tests;
 
@@ -25,7 +25,6 @@ use crate::filesystem::{capacity, sync_folder};
 use crate::rocksdb::verify::verify;
 use crate::rocksdb::{RocksDb, open_files};
 use crate::wal::Wal;
-use checksum::{MARKER, strip_trailer, sum};
 
 /// The suffix of a database that is being removed.
 const REMOVED: &str = ".removed";
@@ -160,19 +159,11 @@ impl Directory for FileDirectory {
     }
 
     fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>, DiskError> {
-        let path = self.path_of(name)?;
-        match fs::read(&path) {
-            Ok(bytes) => strip_trailer(&path, bytes).map(Some),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(DiskError::io(format!("reading {}", path.display()), error)),
-        }
+        small_file::read(&self.path_of(name)?)
     }
 
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError> {
-        let path = self.path_of(name)?;
-        let with_trailer = [content, &sum(content), &MARKER].concat();
-        atomic_file::write(&path, &with_trailer, atomic_file::DEFAULT_MODE)
-            .map_err(|error| DiskError::io(format!("writing {}", path.display()), error))
+        small_file::write(&self.path_of(name)?, content)
     }
 
     fn capacity(&self) -> Result<DiskCapacity, DiskError> {

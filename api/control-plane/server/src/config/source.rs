@@ -35,7 +35,8 @@ impl SettingsSource {
 
     /// None if there is no readable copy. The store then gives the settings.
     pub fn read_copy(data_dir: &Path) -> Option<Stored> {
-        serde_json::from_slice(&std::fs::read(data_dir.join(Stored::FILE)).ok()?).ok()
+        let content = raft_storage::small_file::read(&data_dir.join(Stored::FILE)).ok()??;
+        serde_json::from_slice(&content).ok()
     }
 
     /// The flags that count beside these stored settings.

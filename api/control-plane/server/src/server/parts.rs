@@ -369,7 +369,7 @@ fn start_succession(
     core: &Core,
     background: &mut Vec<AbortHandle>,
 ) -> JoinHandle<Result<(), String>> {
-    let succession = Succession::new(&core.hub, config, &core.in_force);
+    let succession = Succession::new(&core.hub, config, core.in_force.subscribe());
     let admission = tokio::spawn(succession.clone().admit(core.has_run));
     background.push(admission.abort_handle());
     background.push(tasks::spawn("succession", succession.run()));

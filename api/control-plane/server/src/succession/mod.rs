@@ -20,11 +20,13 @@ use replica::peer_calls::serve_peers;
 use replica::{Replica, Topic};
 use seams::Peer;
 use serde::{Deserialize, Serialize};
+use settings::Settings;
+use settings::table::ARCHIVE;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use crate::Config;
-use crate::cluster_settings::InForce;
 use greeting::{Greeting, METHOD};
 use marker::Markers;
 
@@ -53,7 +55,7 @@ struct Told {
 pub(crate) struct Succession {
     replica: Replica,
     config: Config,
-    in_force: InForce,
+    settings: watch::Receiver<Arc<Settings>>,
     /// The first cluster that has said that it replaces this one.
     successor: OnceLock<Uuid>,
     hub: Hub,
@@ -62,12 +64,12 @@ pub(crate) struct Succession {
 }
 
 impl Succession {
-    pub fn new(hub: &Hub, config: &Config, in_force: &InForce) -> Arc<Self> {
+    pub fn new(hub: &Hub, config: &Config, settings: watch::Receiver<Arc<Settings>>) -> Arc<Self> {
         let replica = hub.replica();
         let this = Arc::new(Self {
             replica: replica.clone(),
             config: config.clone(),
-            in_force: in_force.clone(),
+            settings,
             successor: OnceLock::new(),
             hub: hub.clone(),
             has_old_archive: AtomicBool::new(false),
@@ -215,7 +217,7 @@ impl Succession {
             .into_iter()
             .map(|it| it.peer)
             .filter(|it| it.id != node.id());
-        let values = self.in_force.values();
+        let values = self.settings.borrow().clone();
         let peers = Vec::from_iter(
             others.chain(
                 self.config
@@ -252,14 +254,18 @@ impl Succession {
 
     /// In the archive that is in force. Never returns.
     async fn mark_archives(&self) {
+        let mut settings = self.settings.clone();
         loop {
-            let values = self.in_force.values();
+            let values = settings.borrow_and_update().clone();
             let markers = Markers::of(&self.replica, &self.config, &values);
             let marking = OptionFuture::from(markers.map(|it| it.run(&self.has_old_archive)));
+            let is_other = |it: &Arc<Settings>| it.get(&ARCHIVE) != values.get(&ARCHIVE);
+            let changed = async { settings.wait_for(is_other).await.is_ok() };
             tokio::select! {
                 biased;
-                _ = self.in_force.changed(&values, |it| it.text(&settings::table::ARCHIVE)) => {}
+                true = changed => {}
                 Some(()) = marking => {}
+                else => std::future::pending().await,
             }
         }
     }

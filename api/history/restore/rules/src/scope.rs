@@ -35,6 +35,7 @@ pub struct Scope {
     pub selected: BTreeSet<Key>,
     /// All covered objects, unless the scope is whole.
     pub keys: BTreeSet<Key>,
+    is_undo: bool,
     selector: Option<LabelSelector>,
     exclude: Vec<RestoreTarget>,
     /// The values of `--keep` that keep at least all of `exclude`.
@@ -91,6 +92,7 @@ impl Scope {
         let mut scope = Self {
             namespace: request.namespace.clone(),
             is_whole: request.include.is_empty() && selector.is_none() && request.undo.is_none(),
+            is_undo: request.undo.is_some(),
             selector,
             ..Self::default()
         };
@@ -235,11 +237,11 @@ impl Scope {
             })
     }
 
-    /// The cluster's settings go back only on request, because users' access and the archive depend on them. Their definition never does.
+    /// The cluster's settings go back only by name or by an undo of their change, because users' access and the archive depend on them. Their definition never does.
     fn leaves_settings(&self, key: &Key) -> bool {
         let is_asked = || {
             self.names_object(key)
-                || self.selected.contains(key)
+                || self.is_undo
                 || self.resources.contains(cluster_settings::RESOURCE)
         };
         cluster_settings::is_definition(&key.resource, &key.name)

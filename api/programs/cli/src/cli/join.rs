@@ -278,7 +278,10 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
     if !matches!(join_request.credential, JoinCredential::Key) {
         let copy = join_request.data_dir.join(settings::Stored::FILE);
         match &answer.settings {
-            Some(settings) => write(&copy, settings.to_string().as_bytes(), 0o600)?,
+            Some(settings) => {
+                raft_storage::small_file::write(&copy, settings.to_string().as_bytes())
+                    .context("failed to store the cluster's settings")?
+            }
             // One that an earlier member has left here.
             None => drop(fs::remove_file(copy)),
         }

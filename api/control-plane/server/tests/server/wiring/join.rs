@@ -2,7 +2,6 @@
 
 use crate::harness::{Place, Server, Setup, server_with, start};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use replica::config::{HistoryRetention, Retain};
 use seams::MemoryHub;
 use security::authority::{SERVERS_GROUP, ends_s};
 use serde_json::{Value, json};
@@ -57,21 +56,23 @@ fn refused((code, answer): (u16, Value), says: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_invited_is_to_be_like_the_others() {
+async fn an_invitation_has_only_the_flags_that_are_not_inherited() {
     let backups = tempfile::tempdir().unwrap();
     let url = format!("file://{}", backups.path().display());
     let setup = Setup {
-        archive: Some(url.clone()),
-        retention: HistoryRetention {
-            all: Retain::AgeS(90),
-            ephemeral: Retain::Forever,
-        },
+        archive: Some(url),
+        flags: [
+            "--history-retention=90s",
+            "--disk-reserve=0",
+            "--listen=0.0.0.0:1",
+        ]
+        .map(String::from)
+        .into(),
         ..Setup::default()
     };
     let server = server_with(setup).await;
     let added = add(&server, "server-2", 60).await;
-    let archive = format!("--archive={url}");
-    let flags = [&*archive, "--history-retention=90s", "--disk-reserve=0"];
+    let flags = ["--history-retention=90s", "--disk-reserve=0"];
     assert_eq!(added["flags"], json!(flags));
 }
 

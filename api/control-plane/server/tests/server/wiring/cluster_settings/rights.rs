@@ -41,11 +41,6 @@ async fn a_cluster_administrator_cannot_change_them_by_any_route() {
             Value::Null,
             "cannot be deleted",
         ),
-        (
-            "POST /reckon/v1/apply".to_owned(),
-            json!({"files": [{"name": "f", "text": applied.to_string()}]}),
-            masters,
-        ),
         (format!("PUT {DEFINITION}"), with_default, "the servers own"),
         (
             format!("PATCH {DEFINITION}/status"),
@@ -82,6 +77,11 @@ async fn a_cluster_administrator_cannot_change_them_by_any_route() {
             .await
             .expect(403, cause);
     }
+
+    let files = json!({"files": [{"name": "f", "text": applied.to_string()}]});
+    send(server, ANN, "POST /reckon/v1/apply", &[], files)
+        .await
+        .expect(422, masters);
 
     let as_master = [
         ("impersonate-user", "admin"),
