@@ -1,17 +1,20 @@
 //! Simulated nodes: the agent crate's own simulated node and session code, connected to the servers through the fake network.
 
-use crate::cluster::Frontends;
+use crate::cluster::{Frontends, SimCluster};
 use crate::fakes::{Delivery, EPOCH_MS, SimNet};
-use agent::proto::{AgentMessage, ServerMessage};
+use agent::proto::{AgentMessage, PodStatus, ServerMessage, agent_message};
+use agent::session::outbox::Outbox;
 use agent::{
     Connection, DialError, Dialer, SimulatedConfig, Timestamp, WallClock, run_simulated_node,
 };
 use async_trait::async_trait;
 use futures::StreamExt;
 use nodes::AgentIdentity;
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -29,42 +32,131 @@ pub fn name(index: u32) -> String {
     format!("{PREFIX}-{index}")
 }
 
-/// Starts a node. Aborting the returned task kills it.
-pub fn start(
-    index: u32,
+/// The agents of a run. Dropping it kills them.
+pub struct Agents {
     seed: u64,
     servers: Vec<String>,
     net: SimNet,
     frontends: Frontends,
     started: Instant,
-) -> tokio::task::JoinHandle<()> {
-    let config = SimulatedConfig {
-        count: index,
-        prefix: PREFIX.to_owned(),
-        servers,
-        start_delay: Duration::from_millis(400),
-        stop_delay: Duration::from_millis(300),
-        cpu: NODE_CPU.to_owned(),
-        memory: "8Gi".to_owned(),
-        pods: NODE_PODS,
-        seed,
-    };
-    let dialer = Arc::new(SimDialer {
-        name: name(index),
-        net,
-        frontends,
-    });
-    let wall_clock: WallClock = Arc::new(move || {
-        let ms = EPOCH_MS + started.elapsed().as_millis() as i64;
-        Timestamp::from_timestamp_millis(ms).unwrap_or_default()
-    });
-    tokio::spawn(run_simulated_node(config, index, dialer, wall_clock))
+    running: Vec<Agent>,
+}
+
+/// One process of an agent.
+pub struct Agent {
+    dialer: Arc<SimDialer>,
+    outbox: Outbox,
+    task: JoinHandle<()>,
+}
+
+impl Agent {
+    pub fn name(&self) -> String {
+        self.dialer.name.clone()
+    }
+
+    pub fn pod_reports(&self) -> Vec<PodStatus> {
+        self.outbox.pod_reports()
+    }
+
+    /// The status in its last Hello, which is a simulated node's only report of its Node.
+    pub fn node_status(&self) -> Value {
+        self.dialer.node.borrow()["status"].clone()
+    }
+}
+
+impl Drop for Agent {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Agents {
+    /// Starts `count` agents, which dial `servers`.
+    pub fn start(
+        count: u32,
+        seed: u64,
+        servers: Vec<String>,
+        cluster: &SimCluster,
+        started: Instant,
+    ) -> Self {
+        let mut agents = Self {
+            seed,
+            servers,
+            net: cluster.net.clone(),
+            frontends: cluster.frontends.clone(),
+            started,
+            running: Vec::new(),
+        };
+        agents.running = (1..=count).map(|index| agents.spawn(index)).collect();
+        agents
+    }
+
+    pub fn count(&self) -> u32 {
+        self.running.len() as u32
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Agent> {
+        self.running.iter()
+    }
+
+    /// Kills agent number `index`, from 1.
+    pub fn stop(&self, index: u32) {
+        self.running[index as usize - 1].task.abort();
+    }
+
+    pub fn stop_all(&self) {
+        (1..=self.count()).for_each(|index| self.stop(index));
+    }
+
+    /// The new process knows nothing of the one before.
+    pub fn restart(&mut self, index: u32) {
+        self.running[index as usize - 1] = self.spawn(index);
+    }
+
+    pub fn restart_all(&mut self) {
+        (1..=self.count()).for_each(|index| self.restart(index));
+    }
+
+    fn spawn(&self, index: u32) -> Agent {
+        let config = SimulatedConfig {
+            count: index,
+            prefix: PREFIX.to_owned(),
+            servers: self.servers.clone(),
+            start_delay: Duration::from_millis(400),
+            stop_delay: Duration::from_millis(300),
+            cpu: NODE_CPU.to_owned(),
+            memory: "8Gi".to_owned(),
+            pods: NODE_PODS,
+            seed: self.seed,
+        };
+        let dialer = Arc::new(SimDialer {
+            name: name(index),
+            net: self.net.clone(),
+            frontends: self.frontends.clone(),
+            node: watch::Sender::new(Value::Null),
+        });
+        let started = self.started;
+        let wall_clock: WallClock = Arc::new(move || {
+            let ms = EPOCH_MS + started.elapsed().as_millis() as i64;
+            Timestamp::from_timestamp_millis(ms).unwrap_or_default()
+        });
+
+        let outbox = Outbox::default();
+        let node = run_simulated_node(config, index, outbox.clone(), dialer.clone(), wall_clock);
+        Agent {
+            dialer,
+            outbox,
+            task: tokio::spawn(node),
+        }
+    }
 }
 
 struct SimDialer {
     name: String,
     net: SimNet,
     frontends: Frontends,
+    /// The Node in the last Hello that arrived.
+    node: watch::Sender<Value>,
 }
 
 #[async_trait]
@@ -101,9 +193,14 @@ impl Dialer for SimDialer {
             common_name: format!("system:node:{}", self.name),
             organizations: vec!["system:nodes".to_owned()],
         };
+        let node = self.node.clone();
+        let inbound = ReceiverStream::new(inbound).inspect(move |message| {
+            if let Some(agent_message::Kind::Hello(hello)) = &message.kind {
+                node.send_replace(serde_json::from_slice(&hello.node).unwrap_or_default());
+            }
+        });
         self.frontends.spawn(server, async move {
-            hub.serve(identity, ReceiverStream::new(inbound), outbound)
-                .await;
+            hub.serve(identity, inbound, outbound).await;
         });
         Ok(Connection {
             up,

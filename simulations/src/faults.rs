@@ -1,5 +1,6 @@
 //! Injects faults drawn from the seed, and counts them.
 
+pub mod agents;
 mod common;
 pub mod counts;
 mod disks;

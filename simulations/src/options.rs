@@ -9,6 +9,7 @@ use std::fmt;
 /// The seed's random stream for these draws.
 const STREAM: u64 = 11;
 const ARCHIVE_STREAM: u64 = 19;
+const AGENTS_STREAM: u64 = 30;
 /// (servers at the start, the range of the membership workload)
 const CLUSTERS: [(usize, Option<(usize, usize)>); 8] = [
     (1, None),
@@ -76,7 +77,10 @@ impl Options {
         let (servers, sizes) = rng.one_of(&CLUSTERS);
         let clients = rng.between(CLIENTS.0, CLIENTS.1);
         let has_spare_server = sizes.map_or(servers, |(min, _)| min) >= 3;
-        let faults = FaultProfile::draw(&rng, has_spare_server);
+        let faults = FaultProfile {
+            agents_ppm: SimRng::new(seed, AGENTS_STREAM).one_of(&[0, 8_000, 20_000]),
+            ..FaultProfile::draw(&rng, has_spare_server)
+        };
         let (retained_revisions, changes_policy) = match rng.below(4) {
             0 => (None, false),
             1 => (
@@ -192,6 +196,7 @@ impl fmt::Display for Options {
             (self.custom_resources, "custom resources"),
             (self.faults.one_way_ppm > 0, "one-way partitions"),
             (self.faults.common_ppm > 0, "common faults"),
+            (self.faults.agents_ppm > 0, "agents' faults"),
         ] {
             if is_on {
                 write!(f, ", {feature}")?;

@@ -4,10 +4,11 @@ mod ending;
 mod progress;
 mod verdicts;
 
-use crate::agents;
+use crate::agents::Agents;
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::faults::Faults;
+use crate::faults::agents::AgentFaults;
 use crate::faults::counts::FaultCounts;
 use crate::history::HistoryChecker;
 use crate::injected_bugs::InjectedBug;
@@ -211,7 +212,8 @@ struct Simulation {
     operator: Option<Operator>,
     mistakes: Option<Mistakes>,
     restore_workload: Option<RestoreWorkload>,
-    nodes: Vec<JoinHandle<()>>,
+    agents: Agents,
+    agent_faults: AgentFaults,
     clients: Vec<JoinHandle<()>>,
     informers: Vec<JoinHandle<()>>,
     client_log: ClientLog,
@@ -260,12 +262,7 @@ impl Simulation {
         // Agents get the name of every server that may ever exist, and skip those that are unreachable.
         let max = sizes.map_or(options.servers, |(_, max)| max.max(options.servers));
         let server_names: Vec<_> = (1..=max).map(|number| format!("server-{number}")).collect();
-        let node = |index| {
-            let (server_names, net, frontends) =
-                (server_names.clone(), net.clone(), frontends.clone());
-            agents::start(index, seed, server_names, net, frontends, started)
-        };
-        let nodes = (1..=options.nodes).map(node).collect();
+        let agents = Agents::start(options.nodes, seed, server_names, &cluster, started);
         prepare(&frontends, &net, &cluster.names()).await;
         let client_log = ClientLog::default();
         let clients = start_clients(options, &cluster, &client_log);
@@ -297,7 +294,8 @@ impl Simulation {
             restore_workload: options
                 .restores
                 .then(|| RestoreWorkload::begin(seed, [7, 8], &cluster, options.holds)),
-            nodes,
+            agents,
+            agent_faults: AgentFaults::new(SimRng::new(seed, 31), options.faults.agents_ppm),
             clients,
             informers: informers.collect(),
             client_log,
@@ -311,6 +309,9 @@ impl Simulation {
 
     async fn step(&mut self, step: u64) -> Result<(), Violation> {
         self.faults.step(&mut self.cluster).await;
+        self.agent_faults
+            .step(&self.cluster, &mut self.agents, &mut self.faults.counts)
+            .await;
         if let Some(operator) = &mut self.operator {
             operator.step(&mut self.cluster).await?;
         }
@@ -381,6 +382,7 @@ impl Simulation {
         self.clients.iter().for_each(|client| client.abort());
         self.restore_workload.iter().for_each(RestoreWorkload::stop);
         self.mistakes.iter_mut().for_each(Mistakes::heal);
+        self.agent_faults.end(&self.cluster, &mut self.agents);
         self.check_progress(SimRng::new(seed, 16)).await?;
         self.check_verdicts(SimRng::new(seed, 19)).await?;
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
@@ -393,7 +395,7 @@ impl Simulation {
         if let Some(operator) = &mut self.operator {
             finish_membership_change(operator, cluster, faults, &mut check).await?;
         }
-        let view = converge(cluster, faults, check).await?;
+        let view = converge(cluster, faults, &self.agents, check).await?;
         wait_for_informers(&self.client_log, &self.checker, &view).await?;
         self.informers.iter().for_each(|informer| informer.abort());
         wait_for_pruning(cluster).await?;
@@ -402,7 +404,15 @@ impl Simulation {
         }
         self.renewals_expired = check_history(cluster, &mut self.checker, &self.client_log, &view)?;
         let rng = SimRng::new(seed, 4);
-        check_restores(cluster, faults, &mut self.checker, &self.archive, &rng).await?;
+        check_restores(
+            cluster,
+            faults,
+            &self.agents,
+            &mut self.checker,
+            &self.archive,
+            &rng,
+        )
+        .await?;
         let counts = crate::undo_workload::check(cluster, SimRng::new(seed, 18)).await?;
         self.client_log.lock().counts.add(&counts);
         if let (Some(rounds), Some((_, _, parts))) =
@@ -411,7 +421,7 @@ impl Simulation {
             replayed::check(rounds, parts.replica.store())?;
             replayed::check_from_the_middle(parts.replica.store())?;
         }
-        self.nodes.iter().for_each(|node| node.abort());
+        self.agents.stop_all();
         if let Some(mistakes) = &mut self.mistakes {
             mistakes.end(cluster, view.revision).await?;
         }

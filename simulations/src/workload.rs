@@ -190,7 +190,7 @@ pub async fn send(
 
 /// Delivers a request. Returns the response before it crosses the network, and a receiver that signals the server's crash. The error is the
 /// client's result if there is no response.
-async fn deliver(
+pub(crate) async fn deliver(
     frontends: &Frontends,
     net: &SimNet,
     name: &str,

@@ -99,6 +99,12 @@ impl Outbox {
         }
     }
 
+    /// The last report of each pod.
+    pub fn pod_reports(&self) -> Vec<proto::PodStatus> {
+        let inner = self.lock();
+        inner.pods.values().map(|it| it.message.clone()).collect()
+    }
+
     /// While this is set, no session resumes.
     pub fn set_needs_snapshot(&self, needs_snapshot: bool) {
         self.lock().needs_snapshot = needs_snapshot;

@@ -86,6 +86,7 @@ pub async fn run_simulated(
                 config.clone(),
                 cloud.clone(),
                 index,
+                Outbox::default(),
                 dialer.clone(),
                 wall_clock.clone(),
             ),
@@ -94,20 +95,30 @@ pub async fn run_simulated(
     while nodes.join_next().await.is_some() {}
 }
 
-/// One node without a cloud provider, number `index` from 1, until the future is dropped.
+/// One node without a cloud provider, number `index` from 1, until the future is dropped. `outbox` gets its reports.
 pub async fn run_simulated_node(
     config: SimulatedConfig,
     index: u32,
+    outbox: Outbox,
     dialer: Arc<dyn Dialer>,
     wall_clock: WallClock,
 ) {
-    run_numbered(config, CloudConfig::default(), index, dialer, wall_clock).await;
+    run_numbered(
+        config,
+        CloudConfig::default(),
+        index,
+        outbox,
+        dialer,
+        wall_clock,
+    )
+    .await;
 }
 
 async fn run_numbered(
     config: SimulatedConfig,
     cloud: CloudConfig,
     index: u32,
+    outbox: Outbox,
     dialer: Arc<dyn Dialer>,
     wall_clock: WallClock,
 ) {
@@ -124,7 +135,7 @@ async fn run_numbered(
         }),
         is_stand_in: false,
     };
-    run_node(config, identity, dialer, wall_clock).await;
+    run_node(config, identity, outbox, dialer, wall_clock).await;
 }
 
 /// What distinguishes one simulated node from another.
@@ -140,6 +151,7 @@ struct Identity {
 async fn run_node(
     config: SimulatedConfig,
     identity: Identity,
+    outbox: Outbox,
     dialer: Arc<dyn Dialer>,
     wall_clock: WallClock,
 ) {
@@ -147,7 +159,6 @@ async fn run_node(
     let (commands, received) = mpsc::channel(COMMAND_QUEUE);
     // Nothing is ever streamed from a simulated node: opened streams are answered at once through this.
     let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
-    let outbox = Outbox::default();
     let link = link::keep(
         LinkConfig {
             node_name: name.clone(),

@@ -12,6 +12,7 @@ use types::json::{items, text};
 use super::{Identity, SimulatedConfig, address, run_node};
 use crate::WallClock;
 use crate::session::dial::Dialer;
+use crate::session::outbox::Outbox;
 
 /// Runs a stand-in for each of these Nodes until the future is dropped. Of `config` it uses the servers, the delays and the seed.
 pub async fn run_stand_ins(
@@ -26,7 +27,13 @@ pub async fn run_stand_ins(
         let identity = identity(&node, index);
         tasks.spawn(tasks::finite(
             "simulated-node",
-            run_node(config.clone(), identity, dialer, wall_clock),
+            run_node(
+                config.clone(),
+                identity,
+                Outbox::default(),
+                dialer,
+                wall_clock,
+            ),
         ));
     }
     std::future::pending::<()>().await;

@@ -9,13 +9,25 @@ use tokio::time::sleep;
 
 /// The worker whose jobs write the log.
 const LOG_WORKER: &str = "log-write";
-/// The workers whose jobs write to the disk.
-const DISK_WORKERS: [&str; 2] = [LOG_WORKER, "apply"];
+const APPLY_WORKER: &str = "apply";
+const ROUNDS_WORKER: &str = "rounds";
+
+/// How long one job takes, as the sum of these delays.
+#[derive(Clone, Default)]
+struct Latency(Vec<Arc<Mutex<Duration>>>);
+
+impl Latency {
+    fn get(&self) -> Duration {
+        self.0.iter().map(|delay| *lock(delay)).sum()
+    }
+}
 
 /// One server's workers. Clones share the disk latency.
 #[derive(Clone, Default)]
 pub struct SimRuntime {
     latency: Arc<Mutex<Duration>>,
+    apply_delay: Arc<Mutex<Duration>>,
+    round_delay: Arc<Mutex<Duration>>,
     /// The pending log writes of the current incarnation.
     log: Arc<Mutex<JobQueue>>,
     /// Injected bug: log writes to this disk are acknowledged before they are synced.
@@ -36,6 +48,16 @@ impl SimRuntime {
         *lock(&self.latency) = latency;
     }
 
+    /// Slows only the state machine, so that the server lags although it acknowledges entries.
+    pub fn set_apply_delay(&self, delay: Duration) {
+        *lock(&self.apply_delay) = delay;
+    }
+
+    /// Delays each round of the reconcilers between taking its world and proposing its decisions.
+    pub fn set_round_delay(&self, delay: Duration) {
+        *lock(&self.round_delay) = delay;
+    }
+
     pub fn disk_latency(&self) -> Duration {
         *lock(&self.latency)
     }
@@ -49,11 +71,12 @@ impl SimRuntime {
 
 impl Runtime for SimRuntime {
     fn worker(&self, name: &str) -> Result<Box<dyn Worker>, WorkerError> {
-        let latency = if DISK_WORKERS.contains(&name) {
-            self.latency.clone()
-        } else {
-            Arc::default()
-        };
+        let latency = Latency(match name {
+            LOG_WORKER => vec![self.latency.clone()],
+            APPLY_WORKER => vec![self.latency.clone(), self.apply_delay.clone()],
+            ROUNDS_WORKER => vec![self.round_delay.clone()],
+            _ => Vec::new(),
+        });
         let queue = JobQueue::default();
         if name == LOG_WORKER {
             *lock(&self.log) = queue.clone();
@@ -70,7 +93,7 @@ impl Runtime for SimRuntime {
 type JobQueue = Arc<Mutex<VecDeque<Job>>>;
 
 struct SimWorker {
-    latency: Arc<Mutex<Duration>>,
+    latency: Latency,
     queue: JobQueue,
     early_ack: Option<SimDisks>,
 }
@@ -81,7 +104,7 @@ impl Worker for SimWorker {
             Some(disks) => disks.sync_log_later(job),
             None => job,
         };
-        let latency = *lock(&self.latency);
+        let latency = self.latency.get();
         let mut queue = lock(&self.queue);
         if !queue.is_empty() {
             queue.push_back(job)
@@ -96,7 +119,7 @@ impl Worker for SimWorker {
     }
 
     fn is_idle(&self) -> bool {
-        lock(&self.latency).is_zero() && lock(&self.queue).is_empty()
+        self.latency.get().is_zero() && lock(&self.queue).is_empty()
     }
 }
 
@@ -108,10 +131,9 @@ impl Drop for SimWorker {
 }
 
 /// Runs jobs until the queue is empty. A running job keeps its slot in the queue, so that no new job overtakes it.
-async fn run(latency: Arc<Mutex<Duration>>, queue: JobQueue) {
+async fn run(latency: Latency, queue: JobQueue) {
     loop {
-        let latency = *lock(&latency);
-        sleep(latency).await;
+        sleep(latency.get()).await;
         let Some(job) = lock(&queue).front_mut().map(take) else {
             return;
         };

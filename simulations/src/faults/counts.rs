@@ -49,6 +49,13 @@ fault_counts! {
     stalls: "stalls of all disks",
     /// Periods in which the network between the servers was very slow.
     congestions: "network congestions",
+    /// Rounds that commit late while an agent is lost and returns.
+    rounds_delayed: "delays of rounds",
+    agent_herds: "restarts of all agents",
+    leaders_throttled: "throttled leaders",
+    pauses: "pauses",
+    followers_lagged: "lagging followers",
+    nodes_deleted: "live Nodes deleted",
     disks_rolled_back: "disks rolled back",
     clones: "cloned clusters",
     archives_slowed: "slow archives",

@@ -18,6 +18,8 @@ pub struct FaultProfile {
     pub one_way_ppm: u64,
     /// The chance per step that a fault common to all servers begins.
     pub common_ppm: u64,
+    /// The chance per step that a fault between servers and agents begins.
+    pub agents_ppm: u64,
     /// A fault that never heals, and the second of the run at which it begins.
     pub lasting: Option<(LastingFault, u64)>,
 }
@@ -30,6 +32,7 @@ impl FaultProfile {
         disk_percent: 100,
         one_way_ppm: 0,
         common_ppm: 0,
+        agents_ppm: 0,
         lasting: None,
     };
 
@@ -50,6 +53,7 @@ impl FaultProfile {
             disk_percent: rng.one_of(&[25, 100, 150]),
             one_way_ppm: rng.one_of(&[0, 500_000, 900_000]),
             common_ppm: rng.one_of(&[0, 3_000, 6_000]),
+            agents_ppm: 0,
             lasting,
         }
     }

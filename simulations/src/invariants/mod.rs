@@ -22,6 +22,7 @@ pub mod panics;
 
 pub mod pruned;
 pub mod replayed;
+pub mod reported;
 pub mod restored;
 pub mod retained;
 pub mod version_supported;

@@ -1,11 +1,12 @@
 //! The end of a run, after the faults: waits for convergence, checks the whole history, and restores it in both ways.
 
 use super::{Checker, STEP};
+use crate::agents::Agents;
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::faults::Faults;
 use crate::invariants::linearizable::KeyHistories;
-use crate::invariants::{Violation, converged, linearizable, pruned, restored, watched};
+use crate::invariants::{Violation, converged, linearizable, pruned, reported, restored, watched};
 use crate::members::Operator;
 use crate::objects::CONFIG_MAPS;
 use crate::workload::{Answer, ClientLog, Records, call};
@@ -60,6 +61,7 @@ fn membership_mismatch(cluster: &SimCluster) -> Option<String> {
 pub(super) async fn converge(
     cluster: &mut SimCluster,
     faults: &mut Faults,
+    agents: &Agents,
     mut check: impl FnMut(&SimCluster) -> Result<(), Violation>,
 ) -> Result<View, Violation> {
     let mut reason = String::new();
@@ -72,7 +74,8 @@ pub(super) async fn converge(
             .alive()
             .map(|(_, server, parts)| (server.name.clone(), parts.replica.view()))
             .collect();
-        match converged::missing(&views, cluster.members().count()) {
+        let missing = converged::missing(&views, cluster.members().count());
+        match missing.or_else(|| reported::difference(&views.first()?.1, agents)) {
             Some(missing) => (reason, converged_steps) = (missing, 0),
             None => converged_steps += 1,
         }
@@ -101,6 +104,7 @@ pub(super) async fn converge(
 pub(super) async fn check_restores(
     cluster: &mut SimCluster,
     faults: &mut Faults,
+    agents: &Agents,
     checker: &mut Checker,
     archive: &Archive,
     rng: &SimRng,
@@ -134,7 +138,10 @@ pub(super) async fn check_restores(
         restored::mark_finished_since(&store, at, &mut then)?;
         let body = json!({"at": at.to_string()});
         let result = post(cluster, &name, "/reckon/v1/restore", &body).await?;
-        let view = converge(cluster, faults, |cluster| checker.check_servers(cluster)).await?;
+        let view = converge(cluster, faults, agents, |cluster| {
+            checker.check_servers(cluster)
+        })
+        .await?;
         let now = restored::desired_at(&store, secrets, view.revision)?;
         restored::check_equal(&then, &now).map_err(|violation| {
             let said = json!([result["left"], result["warnings"], result["liveState"]]);

@@ -2,7 +2,8 @@
 //! anyway, the server stops before applying that entry, says what to do, and resumes from its own data once upgraded.
 
 use super::regressions::invite_and_join;
-use super::{CONFIG_MAPS, Harness, cluster, done, refused, run_scenario};
+use super::{CONFIG_MAPS, Harness, SEED, cluster, done, refused, run_scenario};
+use crate::agents::Agents;
 use crate::workload::ANSWER_TIMEOUT;
 use eventstore::{Actor, Cause, Command, Intent, MAX_SUPPORTED_VERSION};
 use http::Method;
@@ -136,8 +137,8 @@ fn server_of_the_previous_release_joins_a_new_cluster_once_it_is_upgraded() {
             cluster.upgrade(index);
             cluster.start(index).await.unwrap();
         }
-        let nodes = Vec::new();
-        let mut harness = Harness { cluster, nodes };
+        let agents = Agents::start(0, SEED, Vec::new(), &cluster, Instant::now());
+        let mut harness = Harness { cluster, agents };
         wait_for_version_raise(&harness).await;
 
         harness.cluster.start(LATE).await.unwrap();

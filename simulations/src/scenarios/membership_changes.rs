@@ -361,10 +361,8 @@ fn agents_leave_a_removed_learner() {
         let net = harness.cluster.net.clone();
         // Force the agent to connect to the learner.
         net.cut(std::slice::from_ref(&node), &servers[1..]);
-        let frontends = harness.cluster.frontends.clone();
-        let now = Instant::now();
-        let agent = agents::start(1, SEED, servers.to_vec(), net.clone(), frontends, now);
-        harness.nodes.push(agent);
+        harness.agents =
+            agents::Agents::start(1, SEED, servers.to_vec(), &harness.cluster, Instant::now());
         wait_for_session(&harness, &node, "server-4").await;
         net.heal();
         // Longer than a learner takes to check its membership and stop. This one is still a member, so it keeps running.

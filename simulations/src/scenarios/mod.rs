@@ -4,6 +4,7 @@ mod archive_cost;
 mod can_lose;
 mod clock_jumps;
 mod commits;
+mod convergence;
 mod devices;
 mod disk_full;
 mod diverged;
@@ -32,7 +33,7 @@ mod superseded_session;
 mod undo;
 mod undo_twins;
 
-use crate::agents;
+use crate::agents::Agents;
 use crate::cluster::SimCluster;
 use crate::invariants::leaks::Incarnations;
 use crate::invariants::panics;
@@ -45,7 +46,6 @@ use replica::{Replica, Status};
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::time::Duration;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 const SEED: u64 = 1;
@@ -55,7 +55,7 @@ const NODE_GRACE_S: u64 = 8;
 /// A running cluster with its nodes, and a client that can reach every server.
 struct Harness {
     cluster: SimCluster,
-    nodes: Vec<JoinHandle<()>>,
+    agents: Agents,
 }
 
 /// Runs a scenario on its own runtime, and fails if any task panicked.
@@ -104,13 +104,8 @@ impl Harness {
         for index in 0..cluster.servers.len() {
             cluster.start(index).await.unwrap();
         }
-        let names = cluster.names();
-        let start = |index| {
-            let (net, frontends) = (cluster.net.clone(), cluster.frontends.clone());
-            agents::start(index, SEED, names.clone(), net, frontends, started)
-        };
-        let nodes = (1..=nodes).map(start).collect();
-        let harness = Self { cluster, nodes };
+        let agents = Agents::start(nodes, SEED, cluster.names(), &cluster, started);
+        let harness = Self { cluster, agents };
         harness
             .until("a namespace to write to", 60, async || {
                 harness.leader()?;
@@ -217,12 +212,6 @@ impl Harness {
             );
             sleep(Duration::from_millis(100)).await;
         }
-    }
-}
-
-impl Drop for Harness {
-    fn drop(&mut self) {
-        self.nodes.iter().for_each(JoinHandle::abort);
     }
 }
 
