@@ -1,4 +1,6 @@
 //! The order of the work queue: first come, first served, except that a namespace goes behind the others when it has had its turn.
+//!
+//! Keys of high priority go first. A backlog of them alternates with the others, so that a herd of nodes does not stop the scheduler.
 
 use crate::world::resource;
 use eventstore::{Key, Text};
@@ -6,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The keys in one turn.
 const TURN_KEYS: usize = 256;
+/// After this many keys of high priority in a row, as many of normal priority have their turn.
+const PRIORITY_TURN_KEYS: usize = 64;
 
 /// (the reconciler's number, its key).
 pub(super) type QueueKey = (usize, Key);
@@ -19,6 +23,8 @@ pub(super) struct FairOrder {
     lanes: BTreeMap<Text, Lane>,
     heads: BTreeSet<(Position, Text)>,
     last_sequence: u64,
+    /// The keys that were taken in this pair of turns of the two priorities.
+    taken_by_priority: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -64,7 +70,7 @@ impl FairOrder {
     }
 
     pub fn pop_first(&mut self) -> Option<(Position, QueueKey)> {
-        let (_, namespace) = self.heads.first()?.clone();
+        let namespace = self.next_namespace()?;
         let (first, taken) = self.edit(&namespace, |lane| {
             lane.taken += 1;
             (lane.keys.pop_first(), lane.taken)
@@ -73,6 +79,20 @@ impl FairOrder {
             self.end_turn(&namespace);
         }
         first
+    }
+
+    fn next_namespace(&mut self) -> Option<Text> {
+        let ((is_normal, _), first) = self.heads.first()?;
+        if *is_normal {
+            self.taken_by_priority = 0;
+            return Some(first.clone());
+        }
+
+        let is_normal_turn = self.taken_by_priority >= PRIORITY_TURN_KEYS;
+        self.taken_by_priority = (self.taken_by_priority + 1) % (2 * PRIORITY_TURN_KEYS);
+        let mut normal = self.heads.range(((true, 0), Text::default())..);
+        let normal = normal.next().filter(|_| is_normal_turn);
+        Some(normal.map_or(first, |(_, namespace)| namespace).clone())
     }
 
     pub fn end_turn(&mut self, namespace: &Text) {
@@ -121,5 +141,22 @@ mod tests {
             [("", 1), ("a", 256), ("b", 2), ("a", 744)]
         );
         assert!(order.lanes.is_empty());
+    }
+
+    #[test]
+    fn a_backlog_of_high_priority_alternates_with_the_other_keys() {
+        let mut order = FairOrder::default();
+        for (namespace, count, is_normal) in [("", 300, false), ("a", 70, true)] {
+            for number in 0..count {
+                order.push(is_normal, (number, Key::new("pods", namespace, "p")));
+            }
+        }
+
+        let taken = Vec::from_iter(std::iter::from_fn(|| Some(order.pop_first()?.1)));
+        let runs = taken.chunk_by(|a, b| a.1 == b.1);
+        assert_eq!(
+            Vec::from_iter(runs.map(|run| (&*run[0].1.namespace, run.len()))),
+            [("", 64), ("a", 64), ("", 64), ("a", 6), ("", 172)]
+        );
     }
 }
