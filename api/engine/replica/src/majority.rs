@@ -1,6 +1,7 @@
 //! Notices that this server reaches no majority, so that clients' requests fail within seconds and not at their deadlines.
 
 use crate::Replica;
+use crate::stale::Detector;
 use raft::ReadError;
 use std::future::pending;
 use std::time::Duration;
@@ -20,8 +21,13 @@ pub(crate) type MajorityLost = watch::Sender<bool>;
 
 /// Never returns.
 pub async fn run(replica: Replica) {
+    let mut detector = Detector::default();
     loop {
+        let began = Instant::now();
         let error = replica.node().read_index().await.err();
+        let read = error.as_ref().map_or(Ok(began.elapsed()), Err);
+        replica.set_staleness(detector.observe(replica.standing(), read));
+
         let is_lost = matches!(error, Some(ReadError::NoLeader(_)));
         let lost = &replica.0.majority_lost;
         if lost.send_if_modified(|lost| std::mem::replace(lost, is_lost) != is_lost) {

@@ -41,6 +41,8 @@ const UNCERTIFIED_WINDOW_BYTES: u32 = 256 << 10;
 const UNCERTIFIED_HEADER_BYTES_MAX: u32 = 128 << 10;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
+/// A stale server still answers the requests that a new connection sends in this time.
+const STALE_CONNECTION_LIFETIME: Duration = Duration::from_millis(900);
 
 /// The other end of a connection.
 pub(super) struct Client {
@@ -126,12 +128,18 @@ pub(super) async fn serve(
             (true, Some(_)) => pending().await,
         }
     };
+    // A client behind a load balancer then dials again, and gets another server.
+    let stale = async {
+        sleep(STALE_CONNECTION_LIFETIME).await;
+        replica.stale().await;
+    };
     let closing = async {
         tokio::select! {
             biased;
             ended = http.as_mut() => return ended.err(),
             () = idle => {}
             () = draining.cancelled() => {}
+            () = stale, if peer.is_none() => {}
             Some(()) = OptionFuture::from(used_up) => {}
         }
         http.as_mut().graceful_shutdown();

@@ -36,6 +36,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         Some(seconds) if seconds > 0 => seconds.unsigned_abs().min(TIMEOUT_S_MAX),
         _ => TIMEOUT_S + call.replica().ids().below(TIMEOUT_S),
     };
+    call.refuse_if_stale()?;
     let view = read::view(call, plan.revision).await?;
     let from = if plan.initial {
         view.revision

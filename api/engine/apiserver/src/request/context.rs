@@ -71,6 +71,15 @@ impl RequestContext {
         self.api.replica()
     }
 
+    /// Refuses a watch on a stale server. The code is 429, because client-go lists again after a 503.
+    pub fn refuse_if_stale(&self) -> Result<(), StatusError> {
+        let Some(staleness) = self.replica().staleness() else {
+            return Ok(());
+        };
+        let message = format!("{staleness}; try another server, or run 'reckon status'");
+        Err(StatusError::too_many_requests(message, 1))
+    }
+
     pub fn registry(&self) -> &Registry {
         self.api.registry()
     }

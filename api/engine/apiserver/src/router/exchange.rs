@@ -383,9 +383,10 @@ impl<'a> Exchange<'a> {
     fn response(&self, reply: Reply, error: Option<&StatusError>) -> Response<Body> {
         let mut response = reply.into_response(&self.audit_id, self.format.allows_gzip);
 
-        // Without a majority, kubectl would repeat the request ten times in silence.
+        // Without a majority, kubectl would repeat a request that has failed ten times in silence.
+        let is_throttled = error.is_some_and(|error| error.code == 429);
         if let Some(seconds) = error.and_then(response::retry_after)
-            && !self.state.replica().is_majority_lost()
+            && (is_throttled || !self.state.replica().is_majority_lost())
         {
             response.headers_mut().insert(header::RETRY_AFTER, seconds);
         }

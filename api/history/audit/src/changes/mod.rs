@@ -38,6 +38,10 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
     let mut search = Search::parse(call)?;
     search.authorize(viewer).await?;
 
+    if search.follow {
+        call.refuse_if_stale()?;
+    }
+
     let is_first_page = call.query.text("continue").is_empty();
     let now = call.replica().now();
     let mut flushed = BTreeSet::new();

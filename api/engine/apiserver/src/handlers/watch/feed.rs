@@ -34,18 +34,26 @@ const FRAME_BYTES: usize = 64 << 10;
 /// How often a watch of a removed resource checks whether it has delivered all changes from before the removal.
 const DRAIN_POLL: Duration = Duration::from_millis(10);
 
+/// client-go lists again after a watch that ends within a second without an event.
+const MIN_WATCH: Duration = Duration::from_secs(2);
+
 /// Why a watch ends.
 pub(super) enum End {
-    /// Its time is up, or this server has stopped serving.
+    /// Its time is up, or this server is stale or has stopped serving.
     Now,
     /// Its resource left the catalog at this revision. The changes up to it are still delivered.
     Removed(u64),
 }
 
 pub(super) async fn ends(replica: Replica, catalogs: Catalogs, kind: Kind, until: Instant) -> End {
+    let stale = async {
+        sleep(MIN_WATCH).await;
+        replica.stale().await;
+    };
     tokio::select! {
         biased;
         () = sleep_until(until) => End::Now,
+        () = stale => End::Now,
         () = replica.fence().raised() => End::Now,
         revision = catalogs.removed(&kind) => End::Removed(revision),
     }
