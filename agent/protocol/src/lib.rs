@@ -1,6 +1,7 @@
 //! The gRPC protocol between agents and servers. `agent.proto` documents the messages and their order.
 
 pub mod plugins;
+pub mod repeat;
 pub mod stream_pools;
 pub mod tunnel;
 

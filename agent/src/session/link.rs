@@ -208,6 +208,7 @@ impl Link<'_> {
                     if heard.elapsed() > silence {
                         return format!("no message from the server for {silence:?}");
                     }
+                    self.outbox.repeat_differing();
                     sequence += 1;
                     Kind::Heartbeat(proto::Heartbeat { sequence })
                 }

@@ -3,6 +3,7 @@
 //! It rejects stale input: a Welcome with an old epoch or revision, and any pod or object older than the version already received.
 //! The submodules connect to a server (`dial`), keep the session open (`link`) and queue reports (`outbox`).
 
+mod delivery;
 pub mod dial;
 pub(crate) mod jitter;
 pub mod link;
@@ -81,7 +82,7 @@ pub enum Command {
         uids: BTreeSet<String>,
     },
     Stream(StreamCommand),
-    /// The status was refused for good: it is not sent again until it changes.
+    /// The server found the status invalid.
     StatusRejected {
         uid: String,
         reason: String,
@@ -168,6 +169,8 @@ pub struct Session {
     named: BTreeSet<String>,
     /// Whether the last snapshot that did not resume was received to its end.
     can_resume: bool,
+    /// Whether this process has had a Welcome.
+    was_welcomed: bool,
 }
 
 impl Session {
@@ -183,6 +186,7 @@ impl Session {
             removed: BTreeMap::new(),
             named: BTreeSet::new(),
             can_resume: false,
+            was_welcomed: false,
         }
     }
 
@@ -230,6 +234,7 @@ impl Session {
             reports_unassigned_pods: !simulated,
             lineage: Some(self.seen.lineage()),
             held: None,
+            is_reconnect: self.was_welcomed,
         }
     }
 
@@ -362,6 +367,7 @@ impl Session {
             or_default(welcome.session_timeout_ms, DEFAULT_SESSION_TIMEOUT_MS);
         self.usage_period_ms = welcome.usage_period_ms;
         self.phase = Phase::Snapshot;
+        self.was_welcomed = true;
         self.can_resume &= welcome.is_resumed;
         self.named.clear();
         Ok(Command::Welcomed {

@@ -1,15 +1,21 @@
 //! The reports that wait to be sent by `link`. Only the newest status of each pod and of the node is kept, and all are sent again
-//! after a reconnect, except those that a resumed session finds stored. Events wait in a bounded queue.
+//! after a reconnect, except those that a resumed session finds stored. A pod's status is also repeated while the stored one differs
+//! from it. Events wait in a bounded queue.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use agent_protocol::repeat::RepeatBackoff;
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
-use types::pod::merged_status;
+use tokio::time::Instant;
+use types::conditions;
+use types::pod::MIRROR_ANNOTATION;
 
+use super::delivery::Delivery;
 use crate::proto::{self, AgentMessage, agent_message::Kind};
+use crate::resources::admission::is_static_uid;
 
 /// Events that wait for a session. Past it the oldest is dropped: they may be lost.
 pub const MAX_EVENTS: usize = 512;
@@ -31,6 +37,8 @@ struct Inner {
     /// Uids whose report has not been sent in this session.
     unsent: BTreeSet<String>,
     node_unsent: bool,
+    /// By the node's last report.
+    is_node_unready: bool,
     events: VecDeque<proto::PodEvent>,
     /// Sent once: a new session soon gets a newer one.
     usage: Option<proto::Usage>,
@@ -42,19 +50,22 @@ struct Inner {
 struct PodReport {
     message: proto::PodStatus,
     delivery: Delivery,
+    backoff: RepeatBackoff,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Delivery {
-    Unconfirmed,
-    /// The last version of the pod that was received has this status.
-    Stored,
-    /// Stored, and therefore not sent in this session.
-    Withheld,
+impl PodReport {
+    /// Whether to send it again now. The back-off then counts that as a repetition.
+    fn take_due_repeat(&mut self, is_node_ready: bool, now: Instant) -> bool {
+        let is_due = self.delivery.needs_repair(is_node_ready) && self.backoff.is_due(now);
+        if is_due {
+            self.backoff.record_repeat(now);
+        }
+        is_due
+    }
 }
 
 impl Outbox {
-    /// The pod's status is now this. Sent once a session unless it changes.
+    /// The pod's status is now this.
     pub fn pod_status(&self, report: proto::PodStatus) {
         let mut inner = self.lock();
         if inner.gone.contains_key(&report.uid) {
@@ -70,6 +81,7 @@ impl Outbox {
         let report = PodReport {
             message: report,
             delivery: Delivery::Unconfirmed,
+            backoff: RepeatBackoff::new(Instant::now()),
         };
         inner.pods.insert(uid.clone(), report);
         inner.unsent.insert(uid);
@@ -77,25 +89,33 @@ impl Outbox {
         self.ready.notify_one();
     }
 
-    /// Compares a received pod with its report. A withheld report is sent if the status has changed, as after a node was taken for lost.
+    /// Compares a received pod with its report, which is repeated if the two differ.
     pub fn compare(&self, pod: &Value) {
-        let uid = types::json::text(&pod["metadata"]["uid"]);
-        let stored = &pod["status"];
-        let mut inner = self.lock();
+        let metadata = &pod["metadata"];
+        // A static pod reports under its own uid, which its mirror pod names.
+        let static_uid = metadata["annotations"][MIRROR_ANNOTATION].as_str();
+        let static_uid = static_uid.filter(|uid| is_static_uid(uid));
+        let uid = static_uid.unwrap_or(types::json::text(&metadata["uid"]));
+        let inner = &mut *self.lock();
         let Some(report) = inner.pods.get_mut(uid) else {
             return;
         };
-        let is_stored = serde_json::from_slice(&report.message.status)
-            .is_ok_and(|reported| types::json::equal(&merged_status(stored, &reported), stored));
-        match (report.delivery, is_stored) {
-            (Delivery::Withheld, true) => {}
-            (Delivery::Withheld, false) => {
-                report.delivery = Delivery::Unconfirmed;
-                inner.unsent.insert(uid.to_owned());
+
+        report.delivery = Delivery::of(&pod["status"], &report.message.status);
+        if report.take_due_repeat(!inner.is_node_unready, Instant::now()) {
+            inner.unsent.insert(uid.to_owned());
+            self.ready.notify_one();
+        }
+    }
+
+    /// Queues each report whose stored status still differs, once its back-off has passed. The link calls it with each heartbeat.
+    pub fn repeat_differing(&self) {
+        let (inner, now) = (&mut *self.lock(), Instant::now());
+        for (uid, report) in &mut inner.pods {
+            if report.take_due_repeat(!inner.is_node_unready, now) {
+                inner.unsent.insert(uid.clone());
                 self.ready.notify_one();
             }
-            (_, true) => report.delivery = Delivery::Stored,
-            (_, false) => report.delivery = Delivery::Unconfirmed,
         }
     }
 
@@ -130,9 +150,13 @@ impl Outbox {
         self.ready.notify_one();
     }
 
-    pub fn node_status(&self, status: Vec<u8>) {
+    pub fn node_status(&self, status: &Value) {
+        let ready = conditions::find(status, "Ready");
         let mut inner = self.lock();
-        inner.node = Some(proto::NodeStatus { status });
+        inner.is_node_unready = ready.is_some_and(|ready| ready["status"] != "True");
+        inner.node = Some(proto::NodeStatus {
+            status: status.to_string().into_bytes(),
+        });
         inner.node_unsent = true;
         drop(inner);
         self.ready.notify_one();
@@ -198,9 +222,9 @@ impl Outbox {
     pub fn resend_unconfirmed(&self) {
         let inner = &mut *self.lock();
         for (uid, report) in &mut inner.pods {
-            match report.delivery {
-                Delivery::Unconfirmed => drop(inner.unsent.insert(uid.clone())),
-                Delivery::Stored | Delivery::Withheld => report.delivery = Delivery::Withheld,
+            let delivery = report.delivery;
+            if delivery == Delivery::Unconfirmed || delivery.needs_repair(!inner.is_node_unready) {
+                inner.unsent.insert(uid.clone());
             }
         }
         inner.unsent.extend(inner.gone.keys().cloned());
@@ -266,6 +290,8 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
+    use tokio::time::advance;
 
     fn status(uid: &str, text: &str) -> proto::PodStatus {
         proto::PodStatus {
@@ -302,19 +328,35 @@ mod tests {
         all
     }
 
-    #[test]
-    fn a_resumed_session_repeats_only_what_is_not_stored() {
-        let ready = |is: &str| serde_json::json!({"conditions": [{"type": "Ready", "status": is}]});
-        let pod =
-            |uid: &str, is| serde_json::json!({"metadata": {"uid": uid}, "status": ready(is)});
+    fn ready(is: &str) -> Value {
+        json!({"conditions": [{"type": "Ready", "status": is}]})
+    }
+
+    fn pod(uid: &str, is_ready: &str) -> Value {
+        json!({"metadata": {"uid": uid}, "status": ready(is_ready)})
+    }
+
+    fn sent(outbox: &Outbox) -> Vec<String> {
+        let name = |line: &String| line.split('=').next().unwrap().to_owned();
+        drain(outbox).iter().map(name).collect()
+    }
+
+    /// The seconds, within the next `seconds`, at which something is sent.
+    async fn repeats(outbox: &Outbox, seconds: u64) -> Vec<u64> {
+        let mut repeats = Vec::new();
+        for second in 1..=seconds {
+            advance(Duration::from_secs(1)).await;
+            outbox.repeat_differing();
+            if !sent(outbox).is_empty() {
+                repeats.push(second);
+            }
+        }
+        repeats
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_resumed_session_repeats_only_what_is_not_stored() {
         let outbox = Outbox::default();
-        let sent = || {
-            Vec::from_iter(
-                drain(&outbox)
-                    .iter()
-                    .map(|it| it.split('=').next().unwrap().to_owned()),
-            )
-        };
         for uid in ["stored", "lost", "overwritten", "changed"] {
             outbox.pod_status(status(uid, &ready("True").to_string()));
         }
@@ -323,16 +365,58 @@ mod tests {
         }
         outbox.compare(&pod("overwritten", "False"));
         outbox.pod_status(status("changed", &ready("False").to_string()));
-        sent();
+        sent(&outbox);
+        advance(Duration::from_secs(5)).await;
+
         outbox.resend_unconfirmed();
-        assert_eq!(sent(), ["changed", "lost", "overwritten"]);
+        assert_eq!(sent(&outbox), ["changed", "lost", "overwritten"]);
         outbox.compare(&pod("stored", "True"));
-        assert!(sent().is_empty());
+        assert!(sent(&outbox).is_empty());
         outbox.compare(&pod("stored", "False"));
-        assert_eq!(sent(), ["stored"]);
+        assert_eq!(sent(&outbox), ["stored"]);
         outbox.compare(&pod("stored", "True"));
         outbox.resend_all();
-        assert_eq!(sent().len(), 4);
+        assert_eq!(sent(&outbox).len(), 4);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_report_is_repeated_with_a_back_off_until_it_is_stored() {
+        let outbox = Outbox::default();
+        outbox.pod_status(status("unanswered", &ready("True").to_string()));
+        outbox.pod_status(status("a", &ready("True").to_string()));
+        sent(&outbox);
+
+        outbox.compare(&pod("a", "False"));
+        assert_eq!(repeats(&outbox, 40).await, [2, 6, 14, 30]);
+        outbox.compare(&pod("a", "True"));
+        assert!(repeats(&outbox, 200).await.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_readiness_of_pods_is_left_alone_while_the_node_is_not_ready() {
+        let outbox = Outbox::default();
+        outbox.pod_status(status("a", &ready("True").to_string()));
+        outbox.node_status(&ready("False"));
+        sent(&outbox);
+
+        outbox.compare(&pod("a", "False"));
+        assert!(repeats(&outbox, 200).await.is_empty());
+
+        outbox.node_status(&ready("True"));
+        outbox.repeat_differing();
+        assert_eq!(sent(&outbox), ["node", "a"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_static_pod_is_compared_with_its_mirror() {
+        let (outbox, uid) = (Outbox::default(), "0123456789abcdef0123456789abcdef");
+        outbox.pod_status(status(uid, &ready("True").to_string()));
+        sent(&outbox);
+
+        let mut mirror = pod("mirror", "False");
+        mirror["metadata"]["annotations"][MIRROR_ANNOTATION] = json!(uid);
+        outbox.compare(&mirror);
+        assert_eq!(repeats(&outbox, 3).await, [2]);
     }
 
     #[test]
@@ -341,24 +425,24 @@ mod tests {
         outbox.pod_status(status("a", "1"));
         outbox.pod_status(status("b", "1"));
         outbox.pod_status(status("a", "2"));
-        outbox.node_status(b"n".to_vec());
+        outbox.node_status(&json!(0));
         outbox.event(proto::PodEvent {
             reason: "Pulled".into(),
             ..Default::default()
         });
-        assert_eq!(drain(&outbox), ["node=n", "a=2", "b=1", "event Pulled"]);
+        assert_eq!(drain(&outbox), ["node=0", "a=2", "b=1", "event Pulled"]);
         outbox.pod_status(status("a", "2"));
         assert_eq!(drain(&outbox), Vec::<String>::new());
         outbox.pod_gone(gone("b"));
         outbox.pod_status(status("b", "late"));
         assert_eq!(drain(&outbox), ["b gone"]);
         outbox.resend_all();
-        assert_eq!(drain(&outbox), ["node=n", "a=2", "b gone"]);
+        assert_eq!(drain(&outbox), ["node=0", "a=2", "b gone"]);
         outbox.forget("b");
         outbox.resend_all();
-        assert_eq!(drain(&outbox), ["node=n", "a=2"]);
+        assert_eq!(drain(&outbox), ["node=0", "a=2"]);
         outbox.keep_only(&BTreeSet::new());
         outbox.resend_all();
-        assert_eq!(drain(&outbox), ["node=n"]);
+        assert_eq!(drain(&outbox), ["node=0"]);
     }
 }

@@ -456,9 +456,7 @@ impl NodeLoop {
             .status_sent
             .is_none_or(|sent| sent.elapsed() >= NODE_STATUS_REPEAT);
         if stale || without_heartbeat(&held) != without_heartbeat(&status) {
-            self.context
-                .outbox
-                .node_status(status.to_string().into_bytes());
+            self.context.outbox.node_status(&status);
             self.status_sent = Some(Instant::now());
         }
         *held = status;

@@ -9,7 +9,7 @@ mod cluster_watch;
 mod handover;
 mod identity;
 mod kubelets;
-mod late_loss;
+mod opening;
 mod outbound;
 mod own_node;
 mod pods;
@@ -80,6 +80,8 @@ struct Inner {
     sessions: Mutex<BTreeMap<String, Session>>,
     router: mpsc::Sender<route::Follow>,
     liveness: Mutex<session_liveness::Liveness>,
+    /// Those that have ended are removed with each report to the leader.
+    pending_hellos: Mutex<Vec<Weak<opening::PendingHello>>>,
     next_stream: AtomicU64,
     has_old_agent: AtomicBool,
     /// A permit for each tunnel of this server's own clients.
@@ -95,7 +97,7 @@ struct Session {
     heard: Instant,
     streams: BTreeMap<u64, streams::Open>,
     usage: Option<usage::Report>,
-    /// Set to true to end the session: superseded, or this server hears no leader.
+    /// Set to true to end the session: superseded, or this server is stale or hears no leader.
     end: watch::Sender<bool>,
 }
 
@@ -116,6 +118,7 @@ impl Hub {
             sessions: Mutex::default(),
             router,
             liveness: Mutex::default(),
+            pending_hellos: Mutex::default(),
             next_stream: AtomicU64::new(1),
             has_old_agent: AtomicBool::new(false),
             stream_pools: StreamPools::of_server(),

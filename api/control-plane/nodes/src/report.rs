@@ -16,7 +16,7 @@ mod slices;
 mod validate;
 mod volume;
 
-pub(super) use node::check_simulated;
+pub(super) use node::{Registration, check_simulated};
 pub(super) use queue::{Reports, worker};
 
 use admission::write::Origin;

@@ -2,20 +2,17 @@
 
 use super::handover::Report;
 use super::identity::AgentIdentity;
-use super::late_loss::LateLoss;
+use super::opening::{Opened, lineage_of};
 use super::outbound::message;
+use super::report::Registration;
 use super::route::Follow;
 use super::{Hub, Session, report};
 use agent_protocol::proto::{
-    AgentMessage, Fenced, HeartbeatAck, Hello, Lineage, ServerMessage, Welcome, agent_message,
+    AgentMessage, Fenced, HeartbeatAck, Hello, ServerMessage, Welcome, agent_message,
     server_message,
 };
-use agent_protocol::{has_nodes_of, replaces};
-use eventstore::{Actor, Cause, Command, Intent, Rejection, View};
 use futures::FutureExt;
 use futures::{Stream, StreamExt};
-use recovery::new_cluster::{fork, lineage};
-use replica::{Draft, ProposeError, Replica, Topic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -23,10 +20,6 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
-const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// An agent that is refused tries again well within this time.
-const AHEAD_WARNING_LIFETIME: Duration = Duration::from_secs(120);
-const OPEN_ATTEMPTS: u32 = 8;
 const HEARTBEAT_MS: u32 = 2_000;
 /// Silence after which a session is given up, by both sides.
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,6 +37,8 @@ pub enum SessionEnd {
     Fenced(String),
     #[error("protocol error: {0}")]
     Protocol(String),
+    #[error("the Node was deleted")]
+    NodeDeleted,
     #[error("the agent reads its messages too slowly")]
     Slow,
 }
@@ -67,13 +62,8 @@ impl Hub {
             Err(_) => return SessionEnd::Silent,
         };
         let node = hello.node_name.clone();
-        let epoch = match self
-            .0
-            .write_slots
-            .run(self.open(&identity, &hello).boxed())
-            .await
-        {
-            Ok(epoch) => epoch,
+        let opened = match self.open(&identity, &hello, &outbound).boxed().await {
+            Ok(opened) => opened,
             Err(end) => {
                 if let SessionEnd::Fenced(reason) = &end {
                     let fenced = Fenced {
@@ -92,11 +82,11 @@ impl Hub {
         if hello.cluster_id != self.replica().view().cluster.to_string() {
             hello.held = None;
         }
-        let end = watch::Sender::new(false);
+        let (epoch, end) = (opened.epoch, watch::Sender::new(false));
         let held = Session {
             epoch,
             sender: outbound.clone(),
-            heard: Instant::now(),
+            heard: opened.pending.arrived,
             streams: BTreeMap::new(),
             usage: None,
             end: end.clone(),
@@ -104,7 +94,7 @@ impl Hub {
         if !self.hold(&node, held) {
             return SessionEnd::Fenced(format!("{node} has opened a newer session"));
         }
-        let reason = self.converse(&hello, epoch, inbound, outbound, end).await;
+        let reason = self.converse(&hello, opened, inbound, outbound, end).await;
         let mut sessions = self.sessions();
         // A newer session of the same node is not ours to forget.
         if sessions.get(&node).is_some_and(|held| held.epoch == epoch) {
@@ -126,88 +116,35 @@ impl Hub {
         true
     }
 
-    /// Checks Hello and proposes the session's opening; its revision is the epoch.
-    async fn open(&self, identity: &AgentIdentity, hello: &Hello) -> Result<u64, SessionEnd> {
-        if !identity.may_be(&hello.node_name, hello.simulated) {
-            return Err(SessionEnd::Fenced(format!(
-                "the certificate does not belong to node {:?}",
-                hello.node_name
-            )));
-        }
-        let replica = self.replica();
-        let deadline = Instant::now() + OPEN_TIMEOUT;
-        // The revisions of a replaced cluster say nothing about this one.
-        let at_least = if replaces_cluster_of(&replica.view(), hello) {
-            0
-        } else {
-            hello.last_revision
-        };
-        let view = replica.not_older_than(at_least, deadline).await;
-        if view.is_err() {
-            warn_if_ahead(replica, hello, deadline).await;
-        }
-        let view = view.map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
-        check_cluster(&view, hello).map_err(SessionEnd::Fenced)?;
-        // The certificate of simulated nodes is good for any name that is not a real node's. A fork has no real nodes.
-        let must_be_simulated = !identity.may_be(&hello.node_name, false) && !fork::is_fork(&view);
-        let mut attempts = 1;
-        loop {
-            let mut expectations = Vec::new();
-            if must_be_simulated {
-                let checked = report::check_simulated(&replica.view(), &hello.node_name);
-                expectations.push(checked.map_err(SessionEnd::Fenced)?);
-            }
-            let actor = Actor::Server {
-                name: replica.name().into(),
-            };
-            let command = Command::OpenSession {
-                node: hello.node_name.as_str().into(),
-                server: replica.name().into(),
-            };
-            let draft = Draft {
-                intent: Intent::Session,
-                expectations,
-                command,
-            };
-            let mut request = replica.request(actor, Cause::default());
-            match replica.propose(&mut request, draft, deadline).await {
-                Ok(opened) => return Ok(opened.revision()),
-                // A controller changed the Node after the check.
-                Err(ProposeError::Rejected(Rejection::Expectation { current, .. }))
-                    if attempts < OPEN_ATTEMPTS =>
-                {
-                    attempts += 1;
-                    replica
-                        .not_older_than(current.unwrap_or(0), deadline)
-                        .await
-                        .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
-                }
-                Err(error) => return Err(SessionEnd::Unavailable(error.to_string())),
-            }
-        }
-    }
-
     async fn converse(
         &self,
         hello: &Hello,
-        epoch: u64,
+        opened: Opened,
         mut inbound: impl Stream<Item = AgentMessage> + Unpin + Send,
         outbound: mpsc::Sender<ServerMessage>,
         end: watch::Sender<bool>,
     ) -> SessionEnd {
+        let Opened {
+            epoch,
+            registration,
+            pending,
+        } = opened;
         let node = hello.node_name.as_str();
         let mut ended = end.subscribe();
         let replica = self.replica().clone();
         let writer = report::Writer::new(self.registry().clone(), node, epoch);
         let registers_later = writer.registers_later();
-        if !registers_later
-            && let Err(error) = self.0.write_slots.run(writer.register(hello).boxed()).await
-        {
-            return match error {
-                report::ReportError::Fenced(reason) => SessionEnd::Fenced(reason),
-                other => SessionEnd::Unavailable(other.to_string()),
-            };
+        let mut stays_away = matches!(registration, Registration::StayAway(_));
+        if !registers_later {
+            let registering = writer.register(hello, &registration).boxed();
+            match self.0.write_slots.run(registering).await {
+                Ok(()) => {}
+                Err(report::ReportError::Fenced(reason)) => return SessionEnd::Fenced(reason),
+                Err(error) => return SessionEnd::Unavailable(error.to_string()),
+            }
         }
+        drop(registration);
+
         let welcome = Welcome {
             epoch,
             cluster_id: replica.view().cluster.to_string(),
@@ -225,8 +162,14 @@ impl Hub {
         {
             return SessionEnd::Closed;
         }
-        let (reports, worker) =
-            report::worker(writer.clone(), self.0.write_slots.clone(), outbound.clone());
+        // It vouches until the first heartbeat, which may be seconds after a slow opening.
+        let mut pending = Some(pending);
+        let (reports, worker) = report::worker(
+            writer.clone(),
+            hello,
+            self.0.write_slots.clone(),
+            outbound.clone(),
+        );
         let follow = Follow {
             node: node.to_owned(),
             epoch,
@@ -261,7 +204,7 @@ impl Hub {
             AbortOnDropHandle::new(tokio::spawn(tasks::finite("unassigned-pods", recording)));
         // Ends with the session, however that ends.
         let mut worker = AbortOnDropHandle::new(tokio::spawn(worker)).fuse();
-        let mut late_loss = LateLoss::new(writer.node_key(), epoch);
+        let node_key = writer.node_key();
         loop {
             let next = tokio::select! {
                 biased;
@@ -277,23 +220,31 @@ impl Hub {
                 Ok(Some(AgentMessage { kind: Some(kind) })) => kind,
             };
             self.heard(node, epoch);
+            drop(pending.take());
             match kind {
                 agent_message::Kind::Hello(_) => {
                     break SessionEnd::Protocol("duplicate Hello".to_owned());
                 }
                 agent_message::Kind::Heartbeat(_) => {
-                    if !registers_later && late_loss.has_happened(&replica.view()) {
-                        let reason = "the Node was marked as lost, and must register again";
-                        break SessionEnd::Unavailable(reason.to_owned());
-                    }
+                    let view = replica.view();
                     let ack = HeartbeatAck {
-                        revision: replica.view().revision,
+                        revision: view.revision,
                     };
                     if outbound
                         .try_send(message(server_message::Kind::HeartbeatAck(ack)))
                         .is_err()
                     {
                         break SessionEnd::Slow;
+                    }
+
+                    match view.get(&node_key) {
+                        Some(stored) => {
+                            stays_away = false;
+                            reports.repair_node(stored);
+                        }
+                        None if stays_away => reports.collect_pods(),
+                        // The next Hello decides whether it returns. The answer above has told the agent a revision with the deletion.
+                        None => break SessionEnd::NodeDeleted,
                     }
                 }
                 agent_message::Kind::StreamData(data) => self.stream_data(node, data),
@@ -329,58 +280,5 @@ impl Hub {
         {
             held.heard = Instant::now();
         }
-    }
-}
-
-fn lineage_of(view: &View) -> Lineage {
-    let lineage = lineage::read(view);
-    Lineage {
-        ancestors: lineage.ancestors.iter().map(ToString::to_string).collect(),
-        restored_ms: lineage.restored_ms,
-    }
-}
-
-/// An agent's word only warns, because any node could otherwise stop the servers.
-async fn warn_if_ahead(replica: &Replica, hello: &Hello, deadline: Instant) {
-    let Ok(view) = replica.linearizable(deadline).await else {
-        return;
-    };
-    if hello.cluster_id == view.cluster.to_string() && hello.last_revision > view.revision {
-        let warning = format!(
-            "node {} has seen revision {}, which this cluster has not reached, and so cannot connect. If the servers' disks were rolled back, \
- recover from the archive, or keep this state with 'reckon server --recover-from-disk'",
-            hello.node_name, hello.last_revision
-        );
-        replica
-            .notices()
-            .raise(Topic::AgentAhead, warning, AHEAD_WARNING_LIFETIME);
-    }
-}
-
-/// Whether this cluster was restored in the place of the agent's.
-fn replaces_cluster_of(view: &View, hello: &Hello) -> bool {
-    let theirs = hello.lineage.clone().unwrap_or_default();
-    !lineage::read(view).is_drill
-        && replaces(
-            (&view.cluster.to_string(), &lineage_of(view)),
-            (&hello.cluster_id, &theirs),
-        )
-}
-
-/// Refuses an agent that would refuse this cluster's Welcome, before its Node is registered as ready.
-fn check_cluster(view: &View, hello: &Hello) -> Result<(), String> {
-    let (ours, theirs) = (view.cluster.to_string(), &hello.cluster_id);
-    let may_move = || hello.lineage.is_some() && replaces_cluster_of(view, hello);
-    if theirs.is_empty() || has_nodes_of(&ours, theirs) || may_move() {
-        return Ok(());
-    }
-    Err(format!(
-        "this is cluster {ours}, the agent belongs to {theirs}"
-    ))
-}
-
-impl From<ProposeError> for SessionEnd {
-    fn from(error: ProposeError) -> Self {
-        Self::Unavailable(error.to_string())
     }
 }

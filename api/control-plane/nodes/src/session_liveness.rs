@@ -1,15 +1,17 @@
 //! Session liveness. Heartbeats are not events: each server reports its live sessions to the leader, which proposes the loss of a session
 //! that nobody has reported within the grace period.
 //!
-//! A new leader gives every session a fresh grace period. A server without a leader closes its sessions, so that agents reconnect in time.
+//! A new leader gives every session a fresh grace period. A server that is stale or has no leader closes its sessions, so that
+//! agents reconnect in time. A server's own delay is not a node's silence: a Hello that waits vouches, and a stall of the loop does not count.
 
 use super::Hub;
+use super::opening::PendingHello;
 use super::session::SESSION_TIMEOUT;
 use eventstore::{Actor, Cause, Command, Intent, ProposalId, Text};
 use replica::Draft;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -21,44 +23,69 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A server that has reached no leader for this long, or has lagged for lack of disk space, closes its sessions.
 const NO_LEADER_MAX: Duration = Duration::from_secs(5);
 
-/// When the leader last heard of each session. Meaningful in `term` alone.
+/// The most that one pass of the loop counts for. The rest is a stall of this server, in which it could hear nobody.
+const MAX_COUNTED_PASS: Duration = REPORT_EVERY.saturating_add(REPORT_TIMEOUT);
+
+/// When the leader last heard of each session, in counted time. Meaningful in `term` alone.
 #[derive(Default)]
 pub(super) struct Liveness {
     term: u64,
-    /// node -> (epoch, when it was last reported, or first seen by this leader)
-    sessions: BTreeMap<Text, (u64, Instant)>,
+    last_pass: Option<Instant>,
+    /// The time that has passed without stalls.
+    counted: Duration,
+    sessions: BTreeMap<Text, Heard>,
+}
+
+struct Heard {
+    epoch: u64,
+    /// When it was last reported, or first seen by this leader.
+    at: Duration,
 }
 
 impl Liveness {
-    fn take(&mut self, node: Text, epoch: u64, now: Instant) {
-        let known = self.sessions.entry(node).or_insert((epoch, now));
-        if epoch >= known.0 {
-            *known = (epoch, now);
+    fn record(&mut self, report: LivenessReport) {
+        let at = self.counted;
+        for (node, epoch) in report.sessions {
+            let known = self.sessions.entry(node.into());
+            let known = known.or_insert(Heard { epoch, at });
+            if epoch >= known.epoch {
+                *known = Heard { epoch, at };
+            }
         }
+
+        // A Hello has no epoch yet, so it vouches for whichever session is open.
+        for node in report.opening {
+            if let Some(known) = self.sessions.get_mut(node.as_str()) {
+                known.at = at;
+            }
+        }
+    }
+
+    fn count_pass(&mut self, now: Instant) {
+        let since = self.last_pass.map_or_default(|last| now - last);
+        self.counted += since.min(MAX_COUNTED_PASS);
+        self.last_pass = Some(now);
     }
 
     /// Of the open sessions, those that no server reported within the grace. One that this leader, in this term, sees for the first
     /// time has the whole grace before it: the server that opened it has had no time to report it.
-    fn lost(
-        &mut self,
-        term: u64,
-        now: Instant,
-        grace: Duration,
-        open: &BTreeMap<Text, u64>,
-    ) -> Vec<(Text, u64)> {
+    fn lost(&mut self, term: u64, grace: Duration, open: &BTreeMap<Text, u64>) -> Vec<(Text, u64)> {
+        let at = self.counted;
         if self.term != term {
             self.term = term;
-            self.sessions.values_mut().for_each(|(_, last)| *last = now);
+            self.sessions.values_mut().for_each(|known| known.at = at);
         }
         self.sessions.retain(|node, _| open.contains_key(node));
+
         let mut lost = Vec::new();
-        for (node, epoch) in open {
-            let known = self.sessions.entry(node.clone()).or_insert((*epoch, now));
-            if known.0 < *epoch {
-                *known = (*epoch, now);
+        for (node, &epoch) in open {
+            let known = self.sessions.entry(node.clone());
+            let known = known.or_insert(Heard { epoch, at });
+            if known.epoch < epoch {
+                *known = Heard { epoch, at };
             }
-            if now.duration_since(known.1) > grace {
-                lost.push((node.clone(), *epoch));
+            if at - known.at > grace {
+                lost.push((node.clone(), epoch));
             }
         }
         lost
@@ -70,6 +97,9 @@ struct LivenessReport {
     /// The reporting server, by its id: another may have its name by now. None: it is of the release before.
     server: Option<u64>,
     sessions: Vec<(String, u64)>,
+    /// The nodes whose sessions are being opened.
+    #[serde(default)]
+    opening: Vec<String>,
 }
 
 pub async fn run(hub: Hub) {
@@ -78,12 +108,20 @@ pub async fn run(hub: Hub) {
     let mut heard_leader = Instant::now();
     loop {
         tick.tick().await;
+        hub.liveness().count_pass(Instant::now());
+        let opening = hub.opening_nodes();
+
         if hub.replica().fenced().is_some() {
             hub.close_all("this server is fenced");
-        } else if hub.replica().node().low_disk_reason().is_none() && hub.report_liveness().await {
+        } else if hub.replica().node().low_disk_reason().is_none()
+            && hub.report_liveness(opening).await
+        {
             heard_leader = Instant::now();
         } else if heard_leader.elapsed() > NO_LEADER_MAX {
             hub.close_all("the leader is unreachable or this server is lagging");
+        }
+        if let Some(staleness) = hub.replica().staleness() {
+            hub.close_all(&staleness.to_string());
         }
         hub.close_ended();
         hub.expire_sessions().await;
@@ -92,7 +130,7 @@ pub async fn run(hub: Hub) {
 
 impl Hub {
     /// Tells the leader which sessions live here. False: no leader took it, or this server leads without a majority.
-    async fn report_liveness(&self) -> bool {
+    async fn report_liveness(&self, opening: Vec<String>) -> bool {
         let sessions: Vec<_> = self
             .sessions()
             .iter()
@@ -103,16 +141,17 @@ impl Hub {
         let Some(leader) = status.leader else {
             return false;
         };
+        let report = LivenessReport {
+            server: Some(status.id),
+            sessions,
+            opening,
+        };
         if leader.id == status.id {
-            self.record_liveness(sessions);
+            self.liveness().record(report);
             // An isolated leader keeps its role, while the majority elects another, which hears nothing of these sessions.
             let replication = self.replica().node().replication_status();
             return replication.is_some_and(|replication| replication.has_majority());
         }
-        let report = LivenessReport {
-            server: Some(status.id),
-            sessions,
-        };
         let Ok(body) = serde_json::to_vec(&report) else {
             return false;
         };
@@ -136,21 +175,31 @@ impl Hub {
         let is_member = |id: u64| status.members.iter().any(|member| member.peer.id == id);
         let taken = status.leads() && report.server.is_none_or(is_member);
         if taken {
-            self.record_liveness(report.sessions);
+            self.liveness().record(report);
         }
         Ok(taken)
     }
 
-    fn record_liveness(&self, sessions: Vec<(String, u64)>) {
-        let now = Instant::now();
-        let mut liveness = self
-            .0
-            .liveness
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        for (node, epoch) in sessions {
-            liveness.take(node.into(), epoch, now);
-        }
+    fn liveness(&self) -> MutexGuard<'_, Liveness> {
+        let liveness = self.0.liveness.lock();
+        liveness.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn vouch_for(&self, hello: &Arc<PendingHello>) {
+        let pending = self.0.pending_hellos.lock();
+        let mut pending = pending.unwrap_or_else(PoisonError::into_inner);
+        pending.push(Arc::downgrade(hello));
+    }
+
+    /// The nodes whose Hellos have waited for less than one grace.
+    fn opening_nodes(&self) -> Vec<String> {
+        let pending = self.0.pending_hellos.lock();
+        let mut pending = pending.unwrap_or_else(PoisonError::into_inner);
+        let grace = self.grace();
+        pending.retain(|it| it.upgrade().is_some_and(|it| it.arrived.elapsed() < grace));
+
+        let hellos = pending.iter().filter_map(Weak::upgrade);
+        hellos.map(|hello| hello.node.clone()).collect()
     }
 
     /// Sessions that are over by the log, lost or fenced by a newer one: their agents must dial again.
@@ -191,8 +240,7 @@ impl Hub {
         }
         if self.replica().disk_monitor().is_at_floor() {
             // Agents cannot open sessions meanwhile, so each gets the whole grace afterwards, as in a new term.
-            let liveness = self.0.liveness.lock();
-            liveness.unwrap_or_else(PoisonError::into_inner).term = 0;
+            self.liveness().term = 0;
             return;
         }
         let open = view
@@ -200,12 +248,7 @@ impl Hub {
             .filter(|(_, session)| session.lost.is_none())
             .map(|(node, session)| (node.clone(), session.epoch))
             .collect();
-        let lost = self
-            .0
-            .liveness
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .lost(status.term, Instant::now(), self.grace(), &open);
+        let lost = self.liveness().lost(status.term, self.grace(), &open);
         let mut proposals = Vec::new();
         for (node, epoch) in lost {
             tracing::warn!(
@@ -252,45 +295,79 @@ mod tests {
 
     const GRACE: Duration = Duration::from_secs(8);
 
-    fn open(epoch: u64) -> BTreeMap<Text, u64> {
-        BTreeMap::from([("node-1".into(), epoch)])
+    /// A leader with one node.
+    struct Leader {
+        liveness: Liveness,
+        now: Instant,
+        term: u64,
+        epoch: u64,
     }
 
-    fn s(seconds: u64) -> Duration {
-        Duration::from_secs(seconds)
+    impl Leader {
+        fn new() -> Self {
+            let mut leader = Self {
+                liveness: Liveness::default(),
+                now: Instant::now(),
+                term: 1,
+                epoch: 5,
+            };
+            assert!(!leader.is_lost_after(1, 0));
+            leader
+        }
+
+        /// Runs `passes` passes of the loop, each of which takes `seconds`.
+        fn is_lost_after(&mut self, passes: u32, seconds: u64) -> bool {
+            let open = BTreeMap::from([("node-1".into(), self.epoch)]);
+            let mut lost = Vec::new();
+            for _ in 0..passes {
+                self.now += Duration::from_secs(seconds);
+                self.liveness.count_pass(self.now);
+                lost = self.liveness.lost(self.term, GRACE, &open);
+            }
+            !lost.is_empty()
+        }
+
+        fn hear(&mut self, epoch: Option<u64>) {
+            let node = || "node-1".to_owned();
+            self.liveness.record(LivenessReport {
+                server: None,
+                sessions: Vec::from_iter(epoch.map(|epoch| (node(), epoch))),
+                opening: Vec::from_iter(epoch.is_none().then(node)),
+            });
+        }
     }
 
-    /// Simulation, seed 1: a session that was opened late in a term was lost the moment it was opened.
     #[test]
-    fn a_session_that_was_just_opened_has_the_whole_grace() {
-        let (mut liveness, start) = (Liveness::default(), Instant::now());
-        assert_eq!(liveness.lost(1, start, GRACE, &BTreeMap::new()), []);
-        assert_eq!(liveness.lost(1, start + s(60), GRACE, &open(5)), []);
-        assert_eq!(liveness.lost(1, start + s(68), GRACE, &open(5)), []);
-        assert_eq!(
-            liveness.lost(1, start + s(69), GRACE, &open(5)),
-            [("node-1".into(), 5)]
-        );
-        // Opened again: another session, another grace.
-        assert_eq!(liveness.lost(1, start + s(69), GRACE, &open(6)), []);
+    fn a_new_session_and_a_new_term_each_give_the_whole_grace() {
+        let mut leader = Leader::new();
+        assert!(!leader.is_lost_after(8, 1));
+        assert!(leader.is_lost_after(1, 1));
+
+        leader.epoch = 6;
+        assert!(!leader.is_lost_after(9, 1));
+        assert!(leader.is_lost_after(1, 1));
+
+        leader.term = 2;
+        assert!(!leader.is_lost_after(9, 1));
+        assert!(leader.is_lost_after(1, 1));
     }
 
     #[test]
-    fn reported_session_is_kept_and_a_new_leader_gives_fresh_grace() {
-        let (mut liveness, start) = (Liveness::default(), Instant::now());
-        assert_eq!(liveness.lost(1, start, GRACE, &open(5)), []);
-        liveness.take("node-1".into(), 5, start + s(7));
-        // Of an epoch that has passed.
-        liveness.take("node-1".into(), 4, start + s(20));
-        assert_eq!(liveness.lost(1, start + s(15), GRACE, &open(5)), []);
-        assert_eq!(
-            liveness.lost(1, start + s(16), GRACE, &open(5)),
-            [("node-1".into(), 5)]
-        );
-        assert_eq!(liveness.lost(2, start + s(16), GRACE, &open(5)), []);
-        assert_eq!(
-            liveness.lost(2, start + s(25), GRACE, &open(5)),
-            [("node-1".into(), 5)]
-        );
+    fn the_open_session_and_a_hello_vouch_but_an_earlier_session_does_not() {
+        for (epoch, is_lost) in [(Some(5), false), (None, false), (Some(4), true)] {
+            let mut leader = Leader::new();
+            leader.is_lost_after(7, 1);
+            leader.hear(epoch);
+            assert_eq!(leader.is_lost_after(8, 1), is_lost, "{epoch:?}");
+            assert!(leader.is_lost_after(1, 1));
+        }
+    }
+
+    #[test]
+    fn a_stall_does_not_count_but_lasting_overload_still_loses_a_silent_node() {
+        let mut leader = Leader::new();
+        assert!(!leader.is_lost_after(1, 600));
+        assert!(!leader.is_lost_after(3, 30));
+        assert!(leader.is_lost_after(1, 30));
     }
 }

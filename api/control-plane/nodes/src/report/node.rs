@@ -1,8 +1,13 @@
 //! What an agent writes of its own Node: the object itself when there is none, some labels, and the status.
 
 mod cloud;
+mod deleted;
 mod extended;
 mod pod_cidrs;
+mod repair;
+
+pub(crate) use deleted::Registration;
+pub(super) use repair::NodeRepair;
 
 use super::{ReportError, Writer, labels, validate};
 use agent_protocol::proto::{Hello, NodeStatus};
@@ -25,19 +30,23 @@ const CACHE_TTL_ANNOTATION: &str = "node.alpha.kubernetes.io/ttl";
 
 /// Checks that the certificate of simulated nodes does not take over a real node. The session must open under the returned
 /// expectation, because the view may be stale.
-pub(crate) fn check_simulated(view: &View, name: &str) -> Result<Expectation, String> {
+pub(crate) fn check_simulated(
+    view: &View,
+    name: &str,
+    deleted: Option<&Value>,
+) -> Result<Expectation, String> {
     let key = Key::new(NODES, "", name);
+    let is_simulated = |node: &Value| node["metadata"]["labels"][labels::SIMULATED] == "true";
     let is = match view.get(&key) {
-        Some(node) if node.to_value()["metadata"]["labels"][labels::SIMULATED] == "true" => {
-            Expected::Revision(node.revision())
-        }
+        Some(node) if is_simulated(&node.to_value()) => Expected::Revision(node.revision()),
         Some(_) => {
             return Err(format!(
                 "node {name:?} is not a simulated node (it lacks the label {}=true); choose another name",
                 labels::SIMULATED
             ));
         }
-        // A deleted Node no longer says what it was, and its pods would bring their Secrets along.
+        None if deleted.is_some_and(is_simulated) => Expected::Absent,
+        // The deleted Node may have been a real one, whose pods would bring their Secrets along.
         None if view.session(name).is_some()
             && view
                 .pods_on(name.into(), Default::default())
@@ -73,6 +82,30 @@ fn annotate(node: &mut Value, hello: &Hello, said: &Value) {
     };
 }
 
+/// The status in a Hello, as a report that can be repeated.
+pub(super) fn status_in(hello: &Hello) -> Option<NodeStatus> {
+    let mut said = validate::parse("Hello.node", &hello.node).ok()?;
+    let mut status = said.get_mut("status")?.take();
+    Cloud::of(&said).drop_provisional_addresses(&mut status);
+    Some(NodeStatus {
+        status: status.to_string().into_bytes(),
+    })
+}
+
+/// Gives a Node that exists, or has existed, the agent's labels under kubernetes.io.
+fn take_labels(node: &mut Value, allowed: &Map<String, Value>, hello: &Hello, cloud: &Cloud) {
+    let present = ensure_map(&mut node["metadata"]["labels"]);
+    if !hello.simulated {
+        present.shift_remove(labels::SIMULATED);
+    }
+    for (name, value) in allowed {
+        let is_providers = cloud.owns_label(name) && present.contains_key(name);
+        if labels::is_in_domain(name, "kubernetes.io") && !is_providers {
+            present.insert(name.clone(), value.clone());
+        }
+    }
+}
+
 /// A Node with its defaults, and without the times of its conditions, which alone are no reason to write it.
 fn without_times(mut node: Value) -> Value {
     (kinds::resources::core::node::KIND.hooks.default)(&mut node);
@@ -102,7 +135,23 @@ impl Writer {
     /// Creates the Node, or takes over its status and its labels under kubernetes.io, except what a cloud provider owns.
     ///
     /// A refused label is left out and reported. The session opens all the same, because the agent's pods are running.
-    pub(crate) async fn register(&self, hello: &Hello) -> Result<(), ReportError> {
+    pub(crate) async fn register(
+        &self,
+        hello: &Hello,
+        registration: &Registration,
+    ) -> Result<(), ReportError> {
+        let returning = match registration {
+            Registration::Ordinary | Registration::Update => None,
+            Registration::Return(node) => Some(deleted::to_create(node)),
+            Registration::StayAway(_) => {
+                tracing::info!(
+                    node = self.node,
+                    "the Node was deleted, and stays away until its agent restarts"
+                );
+                return Ok(());
+            }
+        };
+
         let mut said = validate::parse("Hello.node", &hello.node)?;
         let status = said.get_mut("status").map(Value::take);
         let status = status.filter(Value::is_object).map(validate::node_status);
@@ -119,13 +168,25 @@ impl Writer {
             allowed.insert(labels::SIMULATED.to_owned(), json!("true"));
         }
         let mut spec = validate::node_spec(&said["spec"])?;
+        if let Some(node) = &returning {
+            let provider_id = spec.get("providerID").cloned();
+            spec = node["spec"].clone();
+            ensure_map(&mut spec).extend(provider_id.map(|id| ("providerID".to_owned(), id)));
+        }
         let conflict = self.pod_cidr_conflict(hello, &spec);
         if conflict.is_some() {
             pod_cidrs::remove(&mut spec);
         }
         let cloud = Cloud::of(&said);
-        // A write makes an earlier decision of the node controller fail. `LateLoss` covers only sessions that register at once.
-        let may_skip = hello.held.is_some() && !self.registers_later();
+        let may_skip = hello.held.is_some();
+        let take_over = |node: &mut Value| {
+            take_labels(node, &allowed, hello, &cloud);
+            if let Some(status) = &status {
+                node["status"] = cloud.merge_first_status(&node["status"], status);
+            }
+            cloud.annotate(node);
+            annotate(node, hello, &said);
+        };
         let boot_id = |status: &Value| types::json::text(&status["nodeInfo"]["bootID"]).to_owned();
         let last_boot = self
             .replica
@@ -134,32 +195,20 @@ impl Writer {
             .map(|node| boot_id(&node.to_value()["status"]));
         self.change(&self.node_key(), &|current| {
             let Some(object) = current else {
-                let mut node = json!({
-                    "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed},
-                    "spec": spec, "status": status.clone().unwrap_or_else(|| json!({})),
-                });
-                cloud.annotate(&mut node);
-                annotate(&mut node, hello, &said);
+                let mut node = match &returning {
+                    Some(node) => node.clone(),
+                    // It was deleted after the opening. The session ends at its next heartbeat.
+                    None if matches!(registration, Registration::Update) => return None,
+                    None => json!({
+                        "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed}, "status": {},
+                    }),
+                };
+                node["spec"] = spec.clone();
+                take_over(&mut node);
                 return Some((Intent::Create, vec![Operation::Create(node)]));
             };
             let mut node = object.to_value();
-            let present = node["metadata"]["labels"].as_object().cloned();
-            let mut present = present.unwrap_or_default();
-            if !hello.simulated {
-                present.shift_remove(labels::SIMULATED);
-            }
-            for (name, value) in &allowed {
-                let is_providers = cloud.owns_label(name) && present.contains_key(name);
-                if labels::is_in_domain(name, "kubernetes.io") && !is_providers {
-                    present.insert(name.clone(), value.clone());
-                }
-            }
-            node["metadata"]["labels"] = present.into();
-            if let Some(status) = &status {
-                node["status"] = cloud.merge_first_status(&node["status"], status);
-            }
-            cloud.annotate(&mut node);
-            annotate(&mut node, hello, &said);
+            take_over(&mut node);
             let mut operations = Vec::new();
             let (stored, wanted) = (node["spec"].get("providerID"), spec.get("providerID"));
             match (stored, wanted) {
@@ -185,6 +234,11 @@ impl Writer {
         {
             let message = format!("Node {} has been rebooted, boot id: {now}", self.node);
             self.write_node_event(Severity::Warning, "Rebooted", &message, self.replica.now())
+                .await?;
+        }
+        if returning.is_some() {
+            let (message, now) = (deleted::return_message(&self.node), self.replica.now());
+            self.write_node_event(Severity::Warning, "NodeReturned", &message, now)
                 .await?;
         }
         if let Some(conflict) = conflict {

@@ -4,13 +4,16 @@
 //! never wait for the worker. What admission denies is set aside for a while, so that the reports behind it are written: one of them may
 //! say that the pod of the failing webhook is ready.
 
-use super::{ReportError, Writer};
+use super::node::{self, NodeRepair};
+use super::{Registration, ReportError, Writer};
 use crate::outbound::message;
 use crate::write_slots::WriteSlots;
 use agent_protocol::proto::{
     Hello, NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
     VolumeReport, server_message::Kind,
 };
+use agent_protocol::repeat::RepeatBackoff;
+use eventstore::Object;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -32,6 +35,12 @@ struct Pending {
     /// A registration that is still to be written. The node's status waits for it.
     hello: Option<Box<Hello>>,
     node: Option<NodeStatus>,
+    /// The last report of the Node, written or not.
+    node_repair: Option<NodeRepair>,
+    /// The Node stays away, and its pods are to be deleted.
+    collects_pods: bool,
+    /// Set from the first attempt on, because a webhook may deny it.
+    collection_backoff: Option<RepeatBackoff>,
     /// By volume id.
     volumes: BTreeMap<String, VolumeReport>,
     events: VecDeque<PodEvent>,
@@ -57,6 +66,7 @@ enum PodReport {
 enum Next {
     Hello(Box<Hello>),
     Node(NodeStatus),
+    Collection,
     Pod(PodReport),
     Volume(String, VolumeReport),
     Event(PodEvent),
@@ -96,7 +106,36 @@ impl Reports {
     }
 
     pub fn node_status(&self, status: NodeStatus) {
-        self.add(|pending| pending.node = Some(status));
+        self.add(|pending| {
+            pending.node_repair = Some(NodeRepair::new(status.clone()));
+            pending.node = Some(status);
+        });
+    }
+
+    /// Queues the Node's last report again if the stored Node differs from it.
+    pub fn repair_node(&self, stored: &Object) {
+        let mut pending = self.lock();
+        let repair = pending.node_repair.as_mut();
+        if let Some(report) = repair.and_then(|repair| repair.due_report(stored)) {
+            pending.node = Some(report);
+            self.more.notify_one();
+        }
+    }
+
+    /// Queues the deletion of the pods of a Node that stays away.
+    pub fn collect_pods(&self) {
+        if self.writer.pods_to_collect().is_empty() {
+            return;
+        }
+
+        let (mut pending, now) = (self.lock(), Instant::now());
+        match &mut pending.collection_backoff {
+            Some(backoff) if !backoff.is_due(now) => return,
+            Some(backoff) => backoff.record_repeat(now),
+            None => pending.collection_backoff = Some(RepeatBackoff::new(now)),
+        }
+        pending.collects_pods = true;
+        self.more.notify_one();
     }
 
     /// Ownership is checked on arrival, because the pod may be gone by the time its last events are written.
@@ -147,6 +186,9 @@ impl Reports {
                 return Some(next);
             }
         }
+        if std::mem::take(&mut pending.collects_pods) {
+            return Some(Next::Collection);
+        }
         if !pending.denied.volumes
             && let Some((id, report)) = pending.volumes.pop_first()
         {
@@ -173,6 +215,8 @@ impl Reports {
                 pending.node.get_or_insert(status);
                 pending.denied.node = is_denied;
             }
+            // A later heartbeat queues it again.
+            Next::Collection => {}
             Next::Pod(report) => {
                 let uid = match &report {
                     PodReport::Status(status) => status.uid.clone(),
@@ -204,12 +248,17 @@ impl Reports {
 /// The worker that writes a session's reports, until it is aborted or fenced.
 pub(crate) fn worker(
     writer: Writer,
+    hello: &Hello,
     slots: WriteSlots,
     outbound: mpsc::Sender<ServerMessage>,
-) -> (Reports, impl Future<Output = ()>) {
+) -> (Reports, impl Future<Output = ()> + use<>) {
+    let pending = Pending {
+        node_repair: node::status_in(hello).map(NodeRepair::new),
+        ..Pending::default()
+    };
     let reports = Reports {
         writer: writer.clone(),
-        pending: Arc::default(),
+        pending: Arc::new(Mutex::new(pending)),
         more: Arc::new(Notify::new()),
     };
     let taken = reports.clone();
@@ -225,7 +274,8 @@ pub(crate) fn worker(
             };
             let write = async {
                 match &next {
-                    Next::Hello(hello) => writer.register(hello).await,
+                    Next::Hello(hello) => writer.register(hello, &Registration::Update).await,
+                    Next::Collection => writer.collect_pods().await,
                     Next::Node(status) => writer.write_node_status(status).await,
                     Next::Pod(PodReport::Status(status)) => {
                         writer.write_pod_status(status, &outbound).await

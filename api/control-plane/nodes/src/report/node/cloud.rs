@@ -52,10 +52,16 @@ impl Cloud {
     /// The status of a Hello, for a Node that exists. Its addresses only stand in until the Node has any.
     pub fn merge_first_status(&self, stored: &Value, reported: &Value) -> Value {
         let mut reported = reported.clone();
-        if self.external && !items(&stored["addresses"]).is_empty() {
-            ensure_map(&mut reported).shift_remove("addresses");
+        if !items(&stored["addresses"]).is_empty() {
+            self.drop_provisional_addresses(&mut reported);
         }
         merge_status(stored, &reported)
+    }
+
+    pub fn drop_provisional_addresses(&self, status: &mut Value) {
+        if self.external {
+            ensure_map(status).shift_remove("addresses");
+        }
     }
 }
 
