@@ -88,7 +88,7 @@ help:
 	@echo "Benchmarks:"
 	@echo "  make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
 	@echo "  make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
-	@echo "  make bench-soak        check that memory levels off under an hour of churn"
+	@echo "  make bench-soak        check that memory, descriptors and threads level off under an hour of churn"
 	@echo "  make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "  make bench-network     measure the Service proxy, DNS and the agent's memory"
 	@echo "  make bench-mirror      measure a mirror of 10,000 pods at 100 changes a second"

@@ -69,6 +69,12 @@ class Cluster:
         statuses = [pathlib.Path(f"/proc/{self.pid(server)}/status").read_text() for server in SERVERS]
         return [int(status.split("VmRSS:")[1].split()[0]) * 1024 // 10**6 for status in statuses]
 
+    def open_descriptors(self) -> list[int]:
+        return [len(os.listdir(f"/proc/{self.pid(server)}/fd")) for server in SERVERS]
+
+    def threads(self) -> list[int]:
+        return [len(os.listdir(f"/proc/{self.pid(server)}/task")) for server in SERVERS]
+
 
 @contextlib.contextmanager
 def start(program: str, nodes: int) -> Iterator[Cluster]:

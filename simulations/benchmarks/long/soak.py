@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Lets namespaces, CRDs, Jobs and watches come and go, each under a new name, and checks that the servers' memory levels off."""
+"""Lets namespaces, CRDs, Jobs and watches come and go, each under a new name, and checks that the servers' memory, file descriptors and threads level off."""
 
 import argparse
 import collections
@@ -14,6 +14,8 @@ DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 NODES, LIVE_TEAMS, OBJECTS = 20, 10, 10
 # From the third quarter of the run to the last, by their medians.
 GROWTH_MAX = 0.05
+# Of each server, by unit.
+MEASURES = {"MB": Cluster.resident_mb, "file descriptors": Cluster.open_descriptors, "threads": Cluster.threads}
 
 
 class Team:
@@ -60,6 +62,22 @@ class Team:
             watch.close()
 
 
+def quarter_medians(samples: list[int]) -> list[float]:
+    return [statistics.median(samples[part * len(samples) // 4 : (part + 1) * len(samples) // 4]) for part in range(4)]
+
+
+def report(samples: list[dict[str, list[int]]]) -> None:
+    """Prints every measure, and then fails if one still grows."""
+    growing = []
+    for unit in MEASURES:
+        quarters = quarter_medians([sum(sample[unit]) for sample in samples])
+        print(f"all servers, median of each quarter: {quarters} {unit}")
+        if quarters[3] > quarters[2] * (1 + GROWTH_MAX):
+            growing.append(f"from {quarters[2]} to {quarters[3]} {unit}")
+    if growing:
+        sys.exit(f"the servers have not levelled off: they grew {', and '.join(growing)}")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
@@ -67,7 +85,7 @@ def main() -> None:
     parser.add_argument("--seconds-per-team", type=float, default=2)
     args = parser.parse_args()
     teams: collections.deque[Team] = collections.deque()
-    samples: list[int] = []
+    samples: list[dict[str, list[int]]] = []
     with start(args.program, NODES) as cluster:
         began, count = time.monotonic(), 0
         while len(samples) < args.minutes:
@@ -78,14 +96,11 @@ def main() -> None:
             if len(teams) > LIVE_TEAMS:
                 teams.popleft().leave()
             if time.monotonic() - began > 60 * (len(samples) + 1):
-                memory = cluster.resident_mb()
-                samples.append(sum(memory))
+                samples.append({unit: measure(cluster) for unit, measure in MEASURES.items()})
+                figures = ", ".join(f"{values} {unit}" for unit, values in samples[-1].items())
                 revision = cluster.get("/reckon/v1/status")["revision"]
-                print(f"minute {len(samples)}: {count} teams, revision {revision}, {memory} MB", flush=True)
-    quarters = [statistics.median(samples[part * len(samples) // 4 : (part + 1) * len(samples) // 4]) for part in range(4)]
-    print(f"all servers, median of each quarter: {quarters} MB")
-    if quarters[3] > quarters[2] * (1 + GROWTH_MAX):
-        sys.exit("the memory has not levelled off")
+                print(f"minute {len(samples)}: {count} teams, revision {revision}, {figures}", flush=True)
+    report(samples)
 
 
 if __name__ == "__main__":
