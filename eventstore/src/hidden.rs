@@ -69,6 +69,8 @@ hidden! {
     ClusterSettings = "~cluster-settings": End, Drop, Omit;
     // Each recovery begins its own.
     Handover = "~handover": Nowhere, Drop, Omit;
+    // What the leader last recorded of the servers. The events stay in history, and the next leader looks for itself.
+    ServerEvents = "~server-events": Nowhere, Drop, Omit;
     // A manifest that was applied after the moment is not applied again, which would undo the recovery.
     Manifests = "~manifests": End, Drop, Omit;
     // A join token may have been deleted after the last event that is known.
@@ -119,6 +121,25 @@ impl Hidden {
 /// have been decided while that object was absent or terminating.
 pub fn restore_fence() -> crate::Key {
     crate::Key::new(Hidden::Restores.name(), "", "fence")
+}
+
+/// Each event about a new leader, or about a server that goes or returns, rewrites this key and no other.
+pub fn server_events_key() -> crate::Key {
+    crate::Key::new(Hidden::ServerEvents.name(), "", "cluster")
+}
+
+impl crate::Envelope {
+    /// The text for people, if this event is about a new leader, or about a server that goes or returns.
+    pub fn server_event(&self) -> Option<&str> {
+        match (&self.actor, &self.intent, self.happened.changes()) {
+            (crate::Actor::Server { .. }, crate::Intent::Reconcile { what }, [record])
+                if record.key.resource == Hidden::ServerEvents.name() && record.hash.is_some() =>
+            {
+                Some(what.as_str())
+            }
+            _ => None,
+        }
+    }
 }
 
 /// A hidden resource with one key per node. Whoever places a pod on a node without the scheduler rewrites that key, and the scheduler's

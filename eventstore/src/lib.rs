@@ -43,7 +43,9 @@ pub use digest::{Digest, Salt};
 pub use entry::{Entry, Position};
 pub use event::{ChangeRecord, Envelope, Event, EventKind, Folded};
 pub use facts::{BackupSource, Facts, Operation, StoredFacts};
-pub use hidden::{Hidden, InFork, InImport, InRecovery, NODE_BINDS, restore_fence};
+pub use hidden::{
+    Hidden, InFork, InImport, InRecovery, NODE_BINDS, restore_fence, server_events_key,
+};
 pub use key::{Key, Text};
 pub use label_index::{AnyLabel, LabelId, StoredLabels};
 pub use mirrored::{Certainty, Mirrored};
@@ -59,6 +61,7 @@ pub use settings::Settings;
 pub use state::{
     MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_CLUSTER_SETTINGS,
     VERSION_FACTS, VERSION_HANDOVER, VERSION_KEY_CUSTODY, VERSION_LATE_GRACE, VERSION_OWNERSHIP,
-    VERSION_RANGE_CONFLICTS, VERSION_RECOVERY, VERSION_RETENTION, VERSION_ROUND_DIGEST, View,
+    VERSION_RANGE_CONFLICTS, VERSION_RECOVERY, VERSION_RETENTION, VERSION_ROUND_DIGEST,
+    VERSION_SERVER_EVENTS, View,
 };
 pub use time::Time;

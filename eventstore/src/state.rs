@@ -46,6 +46,8 @@ pub const VERSION_KEY_CUSTODY: u32 = 11;
 pub const VERSION_RANGE_CONFLICTS: u32 = 11;
 /// From this level on, the log holds the cluster's settings.
 pub const VERSION_CLUSTER_SETTINGS: u32 = 11;
+/// From this level on, the log records new leaders, and servers that go or return.
+pub const VERSION_SERVER_EVENTS: u32 = 11;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

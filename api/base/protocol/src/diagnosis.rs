@@ -93,12 +93,28 @@ pub struct Diagnosis {
     /// Without a symptom: the last hour's changes of all that the object depends on; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recent: Vec<Link>,
+    /// New leaders, and servers that went or returned, in the outage or the ten minutes before it; oldest first. Only for a caller who may list the members.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub server_events: Vec<ServerEvent>,
+    /// That period has more of them than those nearest to the outage's start.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub more_server_events: bool,
     /// The revision from which history has the candidates, and the changes around them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes_since: Option<u64>,
     /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
+}
+
+/// A new leader, or a server that went or returned.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ServerEvent {
+    /// When the leader recorded it.
+    pub at: Point,
+    /// What happened, for people.
+    pub text: String,
 }
 
 /// An object on the way from a symptom to its root.

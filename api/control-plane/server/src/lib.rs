@@ -21,6 +21,7 @@ mod plan;
 mod readiness;
 mod recoverability;
 pub mod server;
+mod server_events;
 mod succession;
 mod virtual_ip;
 mod webhook_client;

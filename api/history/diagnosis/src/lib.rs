@@ -37,6 +37,7 @@ pub mod resources;
 mod restarts;
 mod scene;
 mod selections;
+pub mod server_events;
 mod stage;
 mod state;
 pub mod status;

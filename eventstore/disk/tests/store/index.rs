@@ -3,7 +3,7 @@
 use crate::builders::*;
 use crate::folder::{TestStore, directory};
 use crate::pack::{at_level_7, next, prune, settle};
-use eventstore::{Command, Key};
+use eventstore::{Command, Intent, Key, server_events_key};
 use eventstore_disk::{Group, IndexNode, Store};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -47,6 +47,30 @@ fn check(store: &Store, level: u8, revision: u64) -> usize {
         }
     }
     expected.values().map(Vec::len).sum()
+}
+
+#[test]
+fn a_server_event_is_indexed_without_a_resource() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut fixture = at_level_7(&directory(folder.path()));
+    let mut record = |key: Key| {
+        let mut proposal = with_actor(objects(next(&fixture), vec![put(&key, "")]), server());
+        proposal.intent = Intent::Reconcile {
+            what: "server unreachable: a".into(),
+        };
+        fixture.commit(proposal)
+    };
+    let revision = record(server_events_key());
+    record(Key::new("~hidden", "", "h"));
+    write(&mut fixture, 100);
+    settle(&fixture.store);
+
+    let node = fixture.store.index_node(0, revision).unwrap().unwrap();
+    let entries = node.entries.iter();
+    let entries = entries.filter(|it| it.group.resource.is_empty());
+    let entries = entries.filter(|it| it.group.writer == *server().name());
+    let found = Vec::from_iter(entries.flat_map(|it| node.revisions_of(it)));
+    assert_eq!(found, [revision]);
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError, 
 use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
+use crate::server_events::ServerEvents;
 use crate::succession::Succession;
 use crate::{Config, bootstrap, recoverability};
 use apiserver::catalogs::Catalogs;
@@ -390,6 +391,7 @@ fn start_maintenance(config: &Config, core: &Core, background: &mut Vec<AbortHan
     background.push(tokio::spawn(tasks::finite("address-changes", moves)).abort_handle());
     let bootstrap = bootstrap::run(registry.clone(), config.clone(), core.in_force.clone());
     background.push(tasks::spawn("bootstrap", bootstrap));
+    background.push(control_loop::spawn(replica, ServerEvents::new(registry)));
     background.extend(maintenance::spawn(
         replica,
         maintenance::Settings {

@@ -100,10 +100,10 @@ impl Filter {
         self.commit.is_none() || origin == Origin::User || verb == Verb::Delete
     }
 
-    /// Whether the search finds a user's event that changed no API object, such as a hold or a new join token.
+    /// Whether the search finds a user's event that changed no API object, such as a hold or a new join token, or a server event.
     pub fn matches_without_object(&self, event: &Envelope) -> bool {
         let mut records = event.happened.changes().iter();
-        matches!(event.actor, Actor::User { .. })
+        (matches!(event.actor, Actor::User { .. }) || event.server_event().is_some())
             && self.resource.is_none()
             && self.namespace.is_none()
             && !self.needs_objects()

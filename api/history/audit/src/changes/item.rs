@@ -56,7 +56,11 @@ impl Item<'_> {
 /// An event that changed no API object. Of a hidden object, such as a join token, only the name is given.
 pub(super) fn without_object(viewer: &Viewer, event: &Envelope, verb: Verb) -> Change {
     let mut item = of_event(viewer, event, verb, event.last);
-    if let Some(record) = event.happened.changes().first() {
+    if let Some(text) = event.server_event() {
+        item.event.intent = "ServerEvent".to_owned();
+        item.event.intent_text = "Server event".to_owned();
+        item.event.happened = text.to_owned();
+    } else if let Some(record) = event.happened.changes().first() {
         let name = record.key.to_string();
         let name = name.trim_start_matches('~');
         item.event.happened = format!("{name} {}", change(record));

@@ -15,7 +15,7 @@ use seams::blocking;
 use tokio::time::Instant;
 
 use super::records::Stored;
-use super::{log, state};
+use super::{log, server_events, state};
 use crate::Worlds;
 use audit::compare::moment_or_now;
 use audit::query::{number, unseen_revision};
@@ -151,7 +151,10 @@ impl Inquiry<'_> {
         let mut gaps = unseen::unrecorded(call, case.key(), &searched);
         gaps.retain(|it| it.reason == protocol::UnseenReason::Gap);
         case.add_unseen(gaps);
-        blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs))
+        let mut diagnosis =
+            blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs));
+        server_events::add(call, moment.revision(), &mut diagnosis).await;
+        diagnosis
     }
 
     /// An empty namespace stands for the cluster.

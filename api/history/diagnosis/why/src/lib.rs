@@ -15,6 +15,7 @@ mod log;
 mod managed;
 mod pod;
 pub mod records;
+mod server_events;
 mod state;
 mod worlds;
 

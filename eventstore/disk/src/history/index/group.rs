@@ -10,7 +10,7 @@ pub struct Group {
     pub writer: Text,
     pub impersonator: Option<Text>,
     pub origin: Origin,
-    /// Empty for a user's event that changed no API object, such as a hold.
+    /// Empty for a user's event that changed no API object, such as a hold, and for a server event.
     pub resource: Text,
     /// A Namespace counts as being in itself.
     pub namespace: Text,
@@ -69,7 +69,8 @@ impl Group {
         let records =
             records.filter(|record| !record.key.hidden() || record.key.resource == Self::ACCESS);
         let mut groups = Vec::from_iter(records.map(|it| (it.revision, Self::of(event, Some(it)))));
-        if groups.is_empty() && matches!(event.actor, Actor::User { .. }) {
+        let is_listed = matches!(event.actor, Actor::User { .. }) || event.server_event().is_some();
+        if groups.is_empty() && is_listed {
             groups.push((event.last, Self::of(event, None)));
         }
         groups

@@ -6,4 +6,5 @@ mod gitops;
 mod health;
 mod replay;
 pub(crate) mod restore;
+mod server_events;
 mod why;

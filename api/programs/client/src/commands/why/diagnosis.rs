@@ -261,7 +261,18 @@ impl Lines {
         for (index, other) in diagnosis.other_faults.iter().enumerate() {
             self.add_ranked(3 + index, "Other:", &(key(&other.key) + &symptom(other)));
         }
+        self.server_events(diagnosis);
         self.unseen(&diagnosis.unseen);
+    }
+
+    fn server_events(&mut self, diagnosis: &Diagnosis) {
+        for (index, event) in diagnosis.server_events.iter().enumerate() {
+            let text = format!("{}: {}", point(&event.at), event.text);
+            self.add_ranked(3 + index, "Servers:", &text);
+        }
+        if diagnosis.more_server_events {
+            self.go_on("and others, which 'reckon history -A' lists");
+        }
     }
 
     fn repair(&mut self, repair: &Repair) {
@@ -364,6 +375,23 @@ REVISION   TIME   ACTOR     OBJECT                CHANGE
 More:    reckon history -A --since 7
 ";
         assert_eq!(text(&message(diagnosis), &Frame::default()), expected);
+    }
+
+    #[test]
+    fn server_events_stand_beside_the_outage() {
+        let event = |revision: u64, text: &str| json!({"at": {"revision": revision, "time": "T"}, "text": text});
+        let diagnosis = json!({
+            "state": "failed", "symptom": "down", "moreServerEvents": true,
+            "serverEvents": [event(28, "new leader: b, in term 2"), event(31, "server unreachable: a")],
+        });
+        let expected = "\
+Unknown: no change was found that explains it
+Servers: T (revision 28): new leader: b, in term 2
+Servers: T (revision 31): server unreachable: a
+         and others, which 'reckon history -A' lists
+";
+        let answer = text(&message(diagnosis), &Frame::default());
+        assert!(answer.contains(expected), "{answer}");
     }
 
     #[test]
