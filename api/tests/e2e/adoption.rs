@@ -31,8 +31,8 @@ fn full_a_mirror_equals_its_source_and_undoes_a_rollout() {
 }
 
 #[test]
-#[ignore = "system"]
-fn history_on_a_mirror_leads_to_the_synced_commit() {
+#[ignore = "long"]
+fn full_history_on_a_mirror_leads_to_the_synced_commit() {
     run("synced.py", &[], &["duckdb"]);
 }
 
@@ -43,8 +43,8 @@ fn a_mirror_of_0_6_opens_and_goes_on_recording() {
 }
 
 #[test]
-#[ignore = "system"]
-fn a_mirror_of_0_5_opens_and_goes_on_recording() {
+#[ignore = "long"]
+fn full_a_mirror_of_0_5_opens_and_goes_on_recording() {
     run("released_mirror.py", &["e0069305"], &[]);
 }
 

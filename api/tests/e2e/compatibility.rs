@@ -12,8 +12,8 @@ fn answers_equal_those_recorded_from_kube_apiserver() {
 }
 
 #[test]
-#[ignore = "system"]
-fn access_reviews_equal_those_of_a_live_kube_apiserver() {
+#[ignore = "long"]
+fn full_access_reviews_equal_those_of_a_live_kube_apiserver() {
     if program("kube-apiserver").is_some() && program("etcd").is_some() {
         passes(
             "compatibility/beside-kubernetes",
@@ -23,8 +23,8 @@ fn access_reviews_equal_those_of_a_live_kube_apiserver() {
 }
 
 #[test]
-#[ignore = "system"]
-fn bad_pods_selectors_and_deletions_are_answered_as_by_a_live_kube_apiserver() {
+#[ignore = "long"]
+fn full_bad_pods_selectors_and_deletions_are_answered_as_by_a_live_kube_apiserver() {
     if program("kube-apiserver").is_some() && program("etcd").is_some() {
         passes(
             "compatibility/beside-kubernetes",
@@ -34,8 +34,8 @@ fn bad_pods_selectors_and_deletions_are_answered_as_by_a_live_kube_apiserver() {
 }
 
 #[test]
-#[ignore = "system"]
-fn real_projects_manifests_are_accepted() {
+#[ignore = "long"]
+fn full_real_projects_manifests_are_accepted() {
     if let Some(folder) = reference("manifests")
         && program("helm").is_some()
     {
@@ -65,8 +65,8 @@ fn an_archive_of_0_6_is_recovered_and_continued() {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_archive_of_0_5_is_recovered_and_continued() {
+#[ignore = "long"]
+fn full_an_archive_of_0_5_is_recovered_and_continued() {
     passes("compatibility/released_archive.py", &[reckon(), "e0069305"]);
 }
 

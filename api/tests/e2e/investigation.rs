@@ -61,14 +61,14 @@ fn full_searches_of_a_mirror_equal_an_independent_record() {
 }
 
 #[test]
-#[ignore = "system"]
-fn why_names_the_change_behind_ten_incidents() {
+#[ignore = "long"]
+fn full_why_names_the_change_behind_ten_incidents() {
     passes("investigation/incidents", &[reckon()]);
 }
 
 #[test]
-#[ignore = "system"]
-fn advice_and_the_release_gate_do_no_harm() {
+#[ignore = "long"]
+fn full_advice_and_the_release_gate_do_no_harm() {
     passes("investigation/advice", &[reckon()]);
 }
 

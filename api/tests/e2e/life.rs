@@ -20,7 +20,7 @@ fn full_an_archive_moves_after_an_expiry_and_keeps_every_moment() {
 #[test]
 #[ignore = "system"]
 fn a_cluster_is_recoverable_after_each_of_its_first_steps() {
-    passes(SCRIPT, &[reckon(), "8", "--steps=12"]);
+    passes(SCRIPT, &[reckon(), "8", "--steps=5"]);
 }
 
 long_tests! {

@@ -15,10 +15,21 @@ fn the_application_stays_up_and_keeps_its_rows() {
         &[
             reckon(),
             "agent_kill+firewall_flush",
+            "failover+late_server",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "long"]
+fn full_the_application_stays_up_through_upgrades_and_recoveries() {
+    passes(
+        "outage_judge.py",
+        &[
+            reckon(),
             "agent_restart_without_servers",
             "upgrade",
             "recovery_keeping_pods",
-            "failover+late_server",
             "deletion_undone+deployment+long_grace",
             "recovery+deployment+long_grace+dead_node",
         ],

@@ -343,7 +343,8 @@ fn drawn(seeds: Range<u64>) -> impl Iterator<Item = (u64, Plot, usize)> {
 }
 
 #[test]
-fn why_finds_each_sort_of_fault() {
+#[ignore = "long"]
+fn full_why_finds_each_sort_of_fault() {
     let singles = (0..faults::all("").len()).map(|number| (number as u64, Plot::Single, number));
     check(singles.chain(drawn(46..50)));
 }
