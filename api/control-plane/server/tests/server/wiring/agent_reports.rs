@@ -1,7 +1,9 @@
 //! What a session may write, and for which nodes a certificate may open one. The tests play the agents.
 
+mod deleted_node;
 mod handover;
 mod kept_volumes;
+mod liveness;
 mod mirror_pods;
 mod pod_cidrs;
 mod resume;

@@ -126,27 +126,28 @@ async fn a_node_that_was_taken_for_lost_is_ready_once_it_resumes() {
 
 /// The node controller may have decided while the previous session was lost.
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_marked_as_lost_after_it_has_resumed_registers_again() {
+async fn a_node_that_is_marked_as_lost_after_it_has_resumed_is_repaired() {
     let server = server().await;
     snapshot(&server, hello(&server, 1, None)).await;
     let resuming = hello(&server, 2, Some(Vec::new()));
-    let mut agent = Agent::greet(&server, resuming.clone()).await.unwrap();
-    let labelled = json!({"metadata": {"name": "n", "labels": {"a": "b"}}});
-    write(&server, "PUT", "/api/v1/nodes/n", labelled).await;
-    agent.send(Up::Heartbeat(Default::default()));
-    let is_answer = |it| matches!(it, Down::HeartbeatAck(_)).then_some(());
-    agent.receive(is_answer).await;
-
+    let agent = Agent::greet(&server, resuming).await.unwrap();
     let unknown = json!({"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"});
     let lost = json!({"metadata": {"name": "n"}, "status": {"conditions": [unknown]}});
-    write(&server, "PUT", "/api/v1/nodes/n/status", lost).await;
-    agent.send(Up::Heartbeat(Default::default()));
-    // Silence would end the session only after 10 s.
-    let ended = timeout(Duration::from_secs(1), agent.up.closed());
-    ended.await.unwrap();
-    snapshot(&server, resuming).await;
-    let (_, node) = server.get("/api/v1/nodes/n").await;
-    assert_eq!(node["status"]["conditions"][0]["status"], "True");
+
+    // The other writer never gives up, and is fought ever more slowly.
+    let mut repairs = Vec::new();
+    write(&server, "PUT", "/api/v1/nodes/n/status", lost.clone()).await;
+    for beat in 1..=20 {
+        sleep(Duration::from_secs(2)).await;
+        agent.send(Up::Heartbeat(Default::default()));
+        sleep(Duration::from_millis(100)).await;
+        let (_, node) = server.get("/api/v1/nodes/n").await;
+        if node["status"]["conditions"][0]["status"] == "True" {
+            repairs.push(beat);
+            write(&server, "PUT", "/api/v1/nodes/n/status", lost.clone()).await;
+        }
+    }
+    assert_eq!(repairs, [1, 3, 7, 15]);
 }
 
 async fn network(server: &Server, held: Vec<u64>) -> ClusterUpdate {
