@@ -2,7 +2,8 @@
 
 use crate::cluster::{Frontends, SimCluster};
 use crate::fakes::{Delivery, EPOCH_MS, SimNet};
-use agent::proto::{AgentMessage, PodStatus, ServerMessage, agent_message};
+use crate::invariants::reported::Reports;
+use agent::proto::{AgentMessage, ServerMessage, agent_message};
 use agent::session::outbox::Outbox;
 use agent::{
     Connection, DialError, Dialer, SimulatedConfig, Timestamp, WallClock, run_simulated_node,
@@ -43,25 +44,10 @@ pub struct Agents {
 }
 
 /// One process of an agent.
-pub struct Agent {
+struct Agent {
     dialer: Arc<SimDialer>,
     outbox: Outbox,
     task: JoinHandle<()>,
-}
-
-impl Agent {
-    pub fn name(&self) -> String {
-        self.dialer.name.clone()
-    }
-
-    pub fn pod_reports(&self) -> Vec<PodStatus> {
-        self.outbox.pod_reports()
-    }
-
-    /// The status in its last Hello, which is a simulated node's only report of its Node.
-    pub fn node_status(&self) -> Value {
-        self.dialer.node.borrow()["status"].clone()
-    }
 }
 
 impl Drop for Agent {
@@ -95,8 +81,13 @@ impl Agents {
         self.running.len() as u32
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Agent> {
-        self.running.iter()
+    pub fn reports(&self) -> impl Iterator<Item = Reports> {
+        self.running.iter().map(|agent| Reports {
+            node: agent.dialer.name.clone(),
+            // A simulated node reports its Node only in its Hello.
+            node_status: agent.dialer.node.borrow()["status"].clone(),
+            pods: agent.outbox.pod_reports(),
+        })
     }
 
     /// Kills agent number `index`, from 1.

@@ -148,8 +148,8 @@ impl AgentFaults {
 
 /// Time jumps for every process, as in a paused virtual machine, and the agents find their connections closed.
 pub(crate) async fn pause(cluster: &SimCluster, agents: &Agents, duration: Duration) {
-    for agent in agents.all() {
-        cluster.net.break_connections(&agent.name());
+    for index in 1..=agents.count() {
+        cluster.net.break_connections(&agents::name(index));
     }
     advance(duration).await;
 }

@@ -1,26 +1,33 @@
 //! Once the faults end, each agent has exactly its pods, and the stored status of each pod and Node is its agent's last report.
 
-use crate::agents::Agents;
+use agent::proto::PodStatus;
 use eventstore::{Key, View};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use types::conditions;
 use types::json::{entries, items, text};
 
+/// What one agent has last reported.
+pub struct Reports {
+    pub node: String,
+    pub node_status: Value,
+    pub pods: Vec<PodStatus>,
+}
+
 /// The first difference between the stored objects and the agents; `None` if there is none.
-pub fn difference(view: &View, agents: &Agents) -> Option<String> {
-    agents.all().find_map(|agent| {
-        let name = agent.name();
+pub fn difference(view: &View, mut agents: impl Iterator<Item = Reports>) -> Option<String> {
+    agents.find_map(|agent| {
+        let name = agent.node;
         let Some(node) = view.get(&Key::node_object(name.as_str())) else {
             return Some(format!("the agent of {name} runs, but its Node is absent"));
         };
-        if let Some(field) = different_field(&node.to_value()["status"], &agent.node_status()) {
+        if let Some(field) = different_field(&node.to_value()["status"], &agent.node_status) {
             return Some(format!(
                 "the Node {name} differs from its report in {field}"
             ));
         }
 
-        let reports = agent.pod_reports().into_iter();
+        let reports = agent.pods.into_iter();
         let mut reports = BTreeMap::from_iter(reports.map(|it| (it.uid.clone(), it)));
         for pod in view.pods_on(name.as_str().into(), Default::default()) {
             let stored = &pod.to_value()["status"];

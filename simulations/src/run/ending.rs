@@ -75,7 +75,7 @@ pub(super) async fn converge(
             .map(|(_, server, parts)| (server.name.clone(), parts.replica.view()))
             .collect();
         let missing = converged::missing(&views, cluster.members().count());
-        match missing.or_else(|| reported::difference(&views.first()?.1, agents)) {
+        match missing.or_else(|| reported::difference(&views.first()?.1, agents.reports())) {
             Some(missing) => (reason, converged_steps) = (missing, 0),
             None => converged_steps += 1,
         }

@@ -42,7 +42,7 @@ impl Harness {
 
     fn difference(&self) -> Option<String> {
         let view = self.view();
-        reported::difference(&view, &self.agents)
+        reported::difference(&view, self.agents.reports())
             .or_else(|| converged::unsettled(&[(String::new(), view)]))
     }
 
@@ -98,7 +98,7 @@ fn a_round_that_commits_after_a_new_session_leaves_no_pod_unready() {
 
         harness.agents.restart(1);
         let is_late = async || {
-            reported::difference(&harness.view(), &harness.agents)
+            reported::difference(&harness.view(), harness.agents.reports())
                 .filter(|it| it.contains("NodeNotReady"))
         };
         harness.until("the late round", 30, is_late).await;
@@ -169,7 +169,7 @@ fn a_server_that_is_cut_off_ends_its_watches_and_refuses_new_ones() {
         let harness = Harness::start(0, None).await;
         let (leader, follower) = (harness.leader().unwrap(), harness.followers()[0]);
         let from = revision(&done(harness.create(follower, "before").await));
-        let follow = "/reckon/v1/changes?follow=true&name=none";
+        let follow = "/reckon/v1/changes?follow=true&user=nobody";
         let (watch, changes) = (
             harness.watch(follower, from).await,
             harness.open(follower, follow).await,
@@ -179,7 +179,11 @@ fn a_server_that_is_cut_off_ends_its_watches_and_refuses_new_ones() {
         harness.cut_off(follower);
         let (watch, changes) = tokio::join!(rest(watch, 13), rest(changes, 13));
         assert_eq!(watch.as_deref(), Some(""));
-        assert!(!changes.unwrap().contains("Failure"));
+        let changes = changes.unwrap();
+        assert!(
+            changes.contains("continue") && !changes.contains("Failure"),
+            "{changes}"
+        );
 
         for refused in [
             harness.watch(follower, from).await,
@@ -251,7 +255,7 @@ fn agents_keep_their_pods_while_no_server_has_a_majority() {
 
         (0..3).for_each(|index| harness.cut_off(index));
         seconds(60).await;
-        let kept = harness.agents.all().map(|it| it.pod_reports().len());
+        let kept = harness.agents.reports().map(|it| it.pods.len());
         assert_eq!(kept.sum::<usize>(), pods.len());
 
         harness.cluster.net.heal();
@@ -302,7 +306,7 @@ fn a_deleted_node_that_was_cordoned_stays_away_until_its_agent_restarts() {
         seconds(30).await;
 
         assert!(is_absent(&harness));
-        let pods = Vec::from_iter(harness.agents.all().map(|it| it.pod_reports().len()));
+        let pods = Vec::from_iter(harness.agents.reports().map(|it| it.pods.len()));
         assert_eq!((pods, harness.pods().len()), (vec![0, 6], 6));
 
         harness.agents.restart(1);

@@ -136,7 +136,6 @@ async fn serve(
     let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
     background.extend([
         credentials.start(identity),
-        tasks::spawn("majority", replica::majority::run(parts.replica.clone())),
         tasks::spawn("removed-member-revocation", removed),
         tasks::spawn(
             "certificate-expiry",

@@ -391,6 +391,10 @@ fn start_maintenance(config: &Config, core: &Core, background: &mut Vec<AbortHan
     background.push(tokio::spawn(tasks::finite("address-changes", moves)).abort_handle());
     let bootstrap = bootstrap::run(registry.clone(), config.clone(), core.in_force.clone());
     background.push(tasks::spawn("bootstrap", bootstrap));
+    background.push(tasks::spawn(
+        "majority",
+        replica::majority::run(replica.clone()),
+    ));
     background.push(control_loop::spawn(replica, ServerEvents::new(registry)));
     background.extend(maintenance::spawn(
         replica,
