@@ -28,6 +28,8 @@ const READ_DEADLINE: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(25);
 /// How long the leader is given for one round.
 const ROUND_DEADLINE: Duration = Duration::from_secs(1);
+/// How long the leader waits for a round of heartbeats. The round may queue behind one in flight, and a round trip may take 500 ms.
+const HEARTBEATS_DEADLINE: Duration = Duration::from_millis(1_500);
 /// How long the leader waits for one follower's vote, before it asks all followers.
 const VOTE_DEADLINE: Duration = Duration::from_millis(50);
 /// After a follower has failed to confirm, rounds ask all followers for this long, and then the next one.
@@ -293,7 +295,7 @@ impl ReadIndex {
         }
         // Followers respond only after syncing the entries sent before, which can be slow.
         let confirmed =
-            LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(ROUND_DEADLINE);
+            LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(HEARTBEATS_DEADLINE);
         match self.raft.get_read_linearizer(confirmed).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::Fatal(_)) => Err(ReadError::Stopped),
