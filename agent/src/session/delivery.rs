@@ -1,8 +1,31 @@
-//! Compares a pod's stored status with the agent's report of it.
+//! Compares a pod's stored status with the agent's report of it, in the fields that the agent owns.
 
 use serde_json::Value;
-use types::json::{equal, text};
+use types::json::{ensure_map, equal, text};
 use types::pod::merged_status;
+
+/// The conditions that only the agent writes. A report carries the others over from the stored pod.
+pub const OWN_CONDITIONS: [&str; 7] = [
+    "PodReadyToStartContainers",
+    "Initialized",
+    "ContainersReady",
+    "Ready",
+    "PodResizePending",
+    "PodResizeInProgress",
+    "AllContainersRestarting",
+];
+/// The other fields that it carries over.
+const FOREIGN_FIELDS: [&str; 2] = ["nominatedNodeName", "resourceClaimStatuses"];
+
+/// A report without what it has carried over, which may have changed since. The server keeps those fields as they are.
+pub(super) fn own_part(reported: &[u8]) -> Value {
+    let mut status = serde_json::from_slice(reported).unwrap_or_default();
+    ensure_map(&mut status).retain(|field, _| !FOREIGN_FIELDS.contains(&field.as_str()));
+    if let Some(Value::Array(conditions)) = status.get_mut("conditions") {
+        conditions.retain(|condition| OWN_CONDITIONS.contains(&text(&condition["type"])));
+    }
+    status
+}
 
 /// What the agent knows about the stored status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,16 +41,11 @@ pub(super) enum Delivery {
 
 impl Delivery {
     pub fn of(stored: &Value, reported: &[u8]) -> Self {
-        let Ok(reported) = serde_json::from_slice(reported) else {
-            return Self::OtherStatus;
-        };
-        let mut wanted = merged_status(stored, &reported);
-        if equal(&wanted, stored) {
-            return Self::Stored;
-        }
-
-        // Another writer's patch may reorder the conditions.
+        let mut wanted = merged_status(stored, &own_part(reported));
         let mut stored = stored.clone();
+        drop_zero_values(&mut wanted);
+        drop_zero_values(&mut stored);
+
         let wanted_ready = sort_and_take_ready(&mut wanted);
         let stored_ready = sort_and_take_ready(&mut stored);
         if !equal(&wanted, &stored) {
@@ -49,7 +67,27 @@ impl Delivery {
     }
 }
 
-/// Returns null if there is no condition Ready.
+/// The API omits most fields that have their zero values.
+fn drop_zero_values(value: &mut Value) {
+    let is_zero = |value: &Value| match value {
+        Value::Null => true,
+        Value::Bool(is_set) => !is_set,
+        Value::Number(number) => number.as_i64() == Some(0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+    };
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(drop_zero_values),
+        Value::Object(fields) => {
+            fields.values_mut().for_each(drop_zero_values);
+            fields.retain(|_, field| !is_zero(field));
+        }
+        _ => {}
+    }
+}
+
+/// Sorts the conditions, because each writer has its own order. Returns null if there is no condition Ready.
 fn sort_and_take_ready(status: &mut Value) -> Value {
     let Some(Value::Array(conditions)) = status.get_mut("conditions") else {
         return Value::Null;
@@ -74,7 +112,12 @@ mod tests {
     #[test]
     fn only_the_agents_own_fields_count() {
         let (ready, initialized) = (("Ready", "True"), ("Initialized", "True"));
-        let reported = status("Running", &[ready, initialized]).to_string();
+        let mut reported = status(
+            "Running",
+            &[("example.com/gate", "True"), ready, initialized],
+        );
+        reported["message"] = json!("");
+        let reported = reported.to_string();
         let gate = ("example.com/gate", "False");
 
         for (phase, conditions, expected) in [

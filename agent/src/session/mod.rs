@@ -3,7 +3,7 @@
 //! It rejects stale input: a Welcome with an old epoch or revision, and any pod or object older than the version already received.
 //! The submodules connect to a server (`dial`), keep the session open (`link`) and queue reports (`outbox`).
 
-mod delivery;
+pub(crate) mod delivery;
 pub mod dial;
 pub(crate) mod jitter;
 pub mod link;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use types::conditions;
 use types::pod::MIRROR_ANNOTATION;
 
-use super::delivery::Delivery;
+use super::delivery::{Delivery, own_part};
 use crate::proto::{self, AgentMessage, agent_message::Kind};
 use crate::resources::admission::is_static_uid;
 
@@ -51,6 +51,8 @@ struct PodReport {
     message: proto::PodStatus,
     delivery: Delivery,
     backoff: RepeatBackoff,
+    /// It is to be sent again in the same session.
+    is_repeat: bool,
 }
 
 impl PodReport {
@@ -58,9 +60,26 @@ impl PodReport {
     fn take_due_repeat(&mut self, is_node_ready: bool, now: Instant) -> bool {
         let is_due = self.delivery.needs_repair(is_node_ready) && self.backoff.is_due(now);
         if is_due {
+            let proto::PodStatus {
+                namespace, name, ..
+            } = &self.message;
+            tracing::info!(
+                namespace,
+                name,
+                "a pod's stored status differs; reporting it again"
+            );
             self.backoff.record_repeat(now);
+            self.is_repeat = true;
         }
         is_due
+    }
+
+    fn take_message(&mut self) -> proto::PodStatus {
+        let mut message = self.message.clone();
+        if std::mem::take(&mut self.is_repeat) {
+            message.status = own_part(&message.status).to_string().into_bytes();
+        }
+        message
     }
 }
 
@@ -82,6 +101,7 @@ impl Outbox {
             message: report,
             delivery: Delivery::Unconfirmed,
             backoff: RepeatBackoff::new(Instant::now()),
+            is_repeat: false,
         };
         inner.pods.insert(uid.clone(), report);
         inner.unsent.insert(uid);
@@ -259,9 +279,9 @@ impl Outbox {
                     kind: Some(Kind::PodGone(gone.clone())),
                 });
             }
-            if let Some(report) = inner.pods.get(&uid) {
+            if let Some(report) = inner.pods.get_mut(&uid) {
                 return Some(AgentMessage {
-                    kind: Some(Kind::PodStatus(report.message.clone())),
+                    kind: Some(Kind::PodStatus(report.take_message())),
                 });
             }
         }
@@ -405,6 +425,24 @@ mod tests {
         outbox.node_status(&ready("True"));
         outbox.repeat_differing();
         assert_eq!(sent(&outbox), ["node", "a"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_repeated_report_leaves_the_conditions_of_others_alone() {
+        let outbox = Outbox::default();
+        let mut reported = ready("True");
+        conditions::put(
+            &mut reported,
+            "gate",
+            json!({"type": "gate", "status": "False"}),
+        );
+        outbox.pod_status(status("a", &reported.to_string()));
+        sent(&outbox);
+        advance(Duration::from_secs(5)).await;
+
+        outbox.compare(&pod("a", "False"));
+
+        assert_eq!(drain(&outbox), [format!("a={}", ready("True"))]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use serde_json::Value;
 use types::conditions;
 use types::json::items;
 
-use crate::harness::cluster::{Cluster, Options};
+use crate::harness::cluster::{Cluster, Options, said_by};
 use crate::harness::{image, wait};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
@@ -88,8 +88,16 @@ fn full_a_node_whose_containerd_is_down_causes_no_repeated_write() {
     });
     image::provide(&cluster, "v1");
     cluster.up();
-    cluster.apply(&image::deployment(2, "v1", ""));
+    let resources =
+        "resources: {requests: {cpu: 0.01, memory: 16Mi}, limits: {cpu: 1500m, memory: 1Gi}}";
+    cluster.apply(
+        &image::deployment(2, "v1", "").replace("ports:", &format!("{resources}\n        ports:")),
+    );
     wait_until_ready(&cluster, PODS, 2);
+    sleep(Duration::from_secs(6));
+    let log = fs::read_to_string(cluster.path("agent-1.log")).unwrap();
+    assert!(log.contains("session opened"), "{log}");
+    assert!(!log.contains("reporting it again"), "{log}");
 
     // The agent replaces a containerd that does not answer, so each new one is stopped too.
     let pid_file = cluster.path("agent-1/containerd/containerd.pid");
@@ -119,7 +127,8 @@ fn full_a_node_whose_containerd_is_down_causes_no_repeated_write() {
     });
     signal_containerd(Signal::SIGCONT);
 
-    assert_eq!(after, before);
+    let history = cluster.reckon(&["history", "pods", "--unfold", "--limit=8"]);
+    assert_eq!(after, before, "{}", said_by(&history));
     wait_until_ready(&cluster, NODES, 1);
     wait_until_ready(&cluster, PODS, 2);
     cluster.stop();

@@ -6,17 +6,7 @@ use types::json::{items, text};
 
 use super::Report;
 use crate::rfc3339;
-
-/// Conditions that only the agent writes. The others are carried over.
-const OURS: [&str; 7] = [
-    "PodReadyToStartContainers",
-    "Initialized",
-    "ContainersReady",
-    "Ready",
-    "PodResizePending",
-    "PodResizeInProgress",
-    "AllContainersRestarting",
-];
+use crate::session::delivery::OWN_CONDITIONS;
 
 /// True without a cause, and false with its reason and message.
 fn unless(name: &'static str, cause: Option<(&str, String)>) -> Condition {
@@ -49,7 +39,7 @@ impl Report<'_> {
 
         let is_foreign = |held: &&Value| {
             let name = text(&held["type"]);
-            !OURS.contains(&name) && ours.iter().all(|(own, _)| own.name != name)
+            !OWN_CONDITIONS.contains(&name) && ours.iter().all(|(own, _)| own.name != name)
         };
         let held = items(&input.pod.raw_status["conditions"]).iter();
         let mut all: Vec<Value> = held.filter(is_foreign).cloned().collect();
