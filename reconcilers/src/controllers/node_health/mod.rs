@@ -55,6 +55,7 @@ impl Reconciler for NodeHealth {
         Triggers::for_resource(resource::NODES)
             .watches(resource::NODES, |_, _| vec![all_affected()])
             .when(|delta, _| may_change_turns(delta))
+            .watches(resource::PODS, pods::node_to_mark)
             .watches_sessions(|node, _| {
                 vec![Key::new(resource::NODES, "", node.clone()), all_affected()]
             })

@@ -5,8 +5,8 @@ use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft};
-use crate::world::{CachedObject, Pod, PodPhase, World};
-use eventstore::{Intent, Time};
+use crate::world::{CachedObject, Delta, Pod, PodPhase, World};
+use eventstore::{Intent, Key, Text, Time};
 use serde_json::{Value, json};
 use types::conditions::{self, Condition};
 use types::events::{EventSpec, Severity};
@@ -15,8 +15,24 @@ use types::events::{EventSpec, Severity};
 const MAX_PODS: usize = 500;
 
 const REASON: &str = "NodeNotReady";
-/// Marks a pod whose node reported Ready=False. An agent reports only changes of a pod within a session, so it would never undo this.
+/// Marks a pod whose node reported Ready=False. Its agent leaves the condition alone meanwhile.
 const WHILE_CONNECTED: &str = "The node reports that it is not ready.";
+
+/// The node of a pod that an agent has reported as ready although the node is not. A kubelet would overwrite each mark again.
+pub(super) fn node_to_mark(delta: &Delta, world: &World) -> Vec<Key> {
+    let pod = delta.after.as_deref().and_then(CachedObject::pod);
+    let node = pod
+        .filter(|pod| pod.ready)
+        .and_then(|pod| pod.node.as_ref());
+    let is_unready = |name: &&Text| {
+        let ready = world.node(name).and_then(|(_, node)| node.ready.as_deref());
+        ready.is_some_and(|ready| ready != "True") && world.session(name).is_some()
+    };
+    Vec::from_iter(
+        node.filter(is_unready)
+            .map(|name| Key::node_object(name.as_str())),
+    )
+}
 
 /// Adds the drafts for a node's pods. `unready` is the status of the node's condition Ready, if that is not True.
 pub(super) fn follow(
