@@ -21,6 +21,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const HEARTBEAT_MS: u32 = 2_000;
+/// The pods of a Node that stays away are left for as long as in Kubernetes, so that its deletion can still be undone.
+const COLLECTION_DELAY: Duration = Duration::from_secs(40);
 /// Silence after which a session is given up, by both sides.
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -204,7 +206,7 @@ impl Hub {
             AbortOnDropHandle::new(tokio::spawn(tasks::finite("unassigned-pods", recording)));
         // Ends with the session, however that ends.
         let mut worker = AbortOnDropHandle::new(tokio::spawn(worker)).fuse();
-        let node_key = writer.node_key();
+        let (node_key, began) = (writer.node_key(), Instant::now());
         loop {
             let next = tokio::select! {
                 biased;
@@ -242,6 +244,7 @@ impl Hub {
                             stays_away = false;
                             reports.repair_node(stored);
                         }
+                        None if stays_away && began.elapsed() < COLLECTION_DELAY => {}
                         None if stays_away => reports.collect_pods(),
                         // The next Hello decides whether it returns. The answer above has told the agent a revision with the deletion.
                         None => break SessionEnd::NodeDeleted,

@@ -151,18 +151,35 @@ fn a_database_keeps_its_rows_through_five_deletions() {
     shell.eventually(ROWS, "orders");
     shell.run("test $(kubectl get pv | grep -c Retain) = 2; find agent-1 -name rows | xargs grep -q newer");
 
-    // The Node.
+    // The Node. Its agent is paused, because it would register it again before the undo.
     shell.exits(
         0,
-        "kubectl delete node agent-1; reckon undo $(deletion nodes)",
+        "kill -STOP $(cat agent-1.pid); kubectl delete node agent-1; reckon undo $(deletion nodes)",
         "valid again",
     );
+    shell.run("kill -CONT $(cat agent-1.pid)");
     shell.eventually(
         "kubectl get node agent-1 -o jsonpath='{.metadata.labels.pool} [{.spec.taints[*].key}]'",
         "db [pool]",
     );
     shell.run("kubectl delete pod db-0");
     shell.eventually(ROWS, "orders");
+
+    // With a running agent it returns by itself, and its pod stays.
+    let pod = "kubectl get pod db-0 -o jsonpath='{.metadata.uid}'";
+    shell.run(&format!(
+        "{pod} > uid; kubectl delete node agent-1 --wait=false"
+    ));
+    shell.eventually(
+        "kubectl get events --field-selector reason=NodeReturned -o jsonpath='{.items[*].involvedObject.name}'",
+        "agent-1",
+    );
+    shell.eventually(
+        "kubectl get node agent-1 -o jsonpath='{.metadata.labels.pool} [{.spec.taints[*].key}]'",
+        "db [pool]",
+    );
+    shell.eventually(ROWS, "orders");
+    shell.run(&format!("test $({pod}) = $(cat uid)"));
     shell.0.stop();
 }
 

@@ -77,6 +77,12 @@ async fn the_pods_of_a_node_that_stays_away_are_disrupted_with_their_grace_perio
     write(&server, "DELETE", NODE, json!({})).await;
 
     let agent = Agent::greet(&server, hello(&server, true)).await.unwrap();
+    for _ in 0..8 {
+        agent.send(Up::Heartbeat(Default::default()));
+        sleep(Duration::from_secs(5)).await;
+    }
+    let (_, spared) = server.get(&format!("{PODS}/workload")).await;
+    assert_eq!(spared["metadata"].get("deletionTimestamp"), None);
     agent.send(Up::Heartbeat(Default::default()));
 
     let is_leaving = |pod: &Value| pod["metadata"]["deletionGracePeriodSeconds"] == 30;
