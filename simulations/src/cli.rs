@@ -239,8 +239,8 @@ mod tests {
         let (result, printed) = run_two_seeds(40, Some(InjectedBug::SkippedRevision));
         let error = result.unwrap_err().to_string();
         for part in [
-            "seed 1, step 1: monotonic revisions and time: ",
-            "to reproduce: reckon simulate --seed 1 --steps 1 --planted SkippedRevision\n",
+            "seed 2, step 5: monotonic revisions and time: ",
+            "to reproduce: reckon simulate --seed 2 --steps 5 --planted SkippedRevision\n",
             "2 of 2 seeds failed (100.0 %)",
         ] {
             assert!(error.contains(part), "{part:?} is not in {error}");

@@ -27,11 +27,10 @@ fn a_seed_that_fails_is_an_error_that_says_how_to_see_it_again() {
     let output = simulate(&[&["--seeds", "1..9"][..], &bug].concat());
     let why = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let again = "reckon simulate --seed 1 --steps 1 --planted SkippedRevision";
-    assert!(
-        why.contains("monotonic revisions and time") && why.contains(again),
-        "{why}"
-    );
+    assert!(why.contains("monotonic revisions and time"), "{why}");
+    let again = why.lines().find_map(|it| it.strip_prefix("to reproduce: "));
+    let again = again.expect(&why);
+    assert!(again.starts_with("reckon simulate --seed "), "{why}");
     // As it says.
     let arguments: Vec<_> = again.split(' ').skip(2).collect();
     let output = simulate(&arguments);

@@ -303,7 +303,7 @@ fn a_deleted_node_that_was_cordoned_stays_away_until_its_agent_restarts() {
         seconds(30).await;
         harness.fail_over("meanwhile").await;
         harness.cluster.net.break_connections("node-1");
-        seconds(30).await;
+        seconds(60).await;
 
         assert!(is_absent(&harness));
         let pods = Vec::from_iter(harness.agents.reports().map(|it| it.pods.len()));

@@ -194,10 +194,16 @@ fn check_follower_retry(leader_killed: bool) {
             sleep(OUTAGE).await;
             if leader_killed {
                 harness.cluster.start_with_retries(leader).await;
-                sleep(Duration::from_secs(2)).await;
             } else {
                 harness.cluster.net.heal();
             }
+            let has_majority = async || {
+                (0..3)
+                    .all(|it| !harness.replica(it).is_majority_lost())
+                    .then_some(())
+            };
+            harness.until("a majority", 10, has_majority).await;
+            sleep(Duration::from_secs(2)).await;
             let object = done(response.await.unwrap());
             let created = creations(&harness, &prefix);
             assert_eq!(created.len(), 1, "{prefix}");

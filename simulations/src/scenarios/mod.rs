@@ -180,15 +180,26 @@ impl Harness {
             .await
     }
 
+    /// Repeats the request while the server reaches no majority, as it says of an election that takes over 5 s.
+    async fn create_until_known(&self, server: usize, name: &str) {
+        let created = async || match self.create(server, name).await {
+            Answer::Done(_) | Answer::Refused(StatusCode::CONFLICT, _) => Some(()),
+            Answer::Unknown | Answer::Refused(StatusCode::SERVICE_UNAVAILABLE, _) => None,
+            refused @ Answer::Refused(..) => panic!("{refused}"),
+        };
+        self.until("a write", 60, created).await;
+    }
+
     /// Kills the leader, and starts it again once a write through another server is done. Returns how long that write took.
     async fn fail_over(&mut self, name: &str) -> Duration {
         let (leader, other) = (self.leader().unwrap(), self.followers()[0]);
         self.cluster.crash(leader);
         let crashed_at = Instant::now();
-        done(self.create(other, name).await);
+        self.create_until_known(other, name).await;
         let took = crashed_at.elapsed();
         self.cluster.start(leader).await.unwrap();
-        done(self.create(leader, &format!("{name}-back")).await);
+        self.create_until_known(leader, &format!("{name}-back"))
+            .await;
         took
     }
 
