@@ -39,6 +39,11 @@ impl SettingsSource {
         serde_json::from_slice(&content).ok()
     }
 
+    /// `json` is the copy in the answer to a join.
+    pub fn write_copy(data_dir: &Path, json: &[u8]) -> Result<(), seams::DiskError> {
+        raft_storage::small_file::write(&data_dir.join(Stored::FILE), json)
+    }
+
     /// The flags that count beside these stored settings.
     pub fn counted_flags(&self, stored: Option<&Stored>) -> Flags {
         let is_decided = |setting| stored.is_some_and(|it| it.has_decided(setting));

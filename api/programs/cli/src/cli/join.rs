@@ -19,6 +19,7 @@ use rcgen::{CertificateParams, KeyPair};
 use security::authority;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use server::config::SettingsSource;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::files;
@@ -279,7 +280,7 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
         let copy = join_request.data_dir.join(settings::Stored::FILE);
         match &answer.settings {
             Some(settings) => {
-                raft_storage::small_file::write(&copy, settings.to_string().as_bytes())
+                SettingsSource::write_copy(join_request.data_dir, settings.to_string().as_bytes())
                     .context("failed to store the cluster's settings")?
             }
             // One that an earlier member has left here.
