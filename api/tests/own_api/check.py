@@ -22,7 +22,7 @@ API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
 RECORDED = DATA.with_name("6ac9190b.answers.jsonl")
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS = {"settings", "volumesWithoutBackup"}
+NEW_FIELDS = {"serverEvents", "settings", "volumesWithoutBackup"}
 # The session's setting was the release's default, so only now is it among the flags for a new server.
 NEW_FLAG = "--manual-upgrade=false"
 # Once this object exists, a new server inherits the values of these flags, so no answer lists them.
@@ -36,6 +36,9 @@ def differences(path: str, old: Any, new: Any) -> Iterator[str]:
     if path.endswith(".body.flags") and isinstance(old, list) and isinstance(new, list):
         old = [flag for flag in old if not flag.startswith(INHERITED_FLAGS)]
         new = [flag for flag in new if flag != NEW_FLAG]
+    # The search for "settings" also finds the new objects that have that word in their names.
+    if "objects?text=" in path and path.endswith(".body.items"):
+        new = [item for item in new if "clustersettings" not in json.dumps(item["key"])]
 
     if isinstance(old, dict) and isinstance(new, dict):
         for name in sorted(old.keys() | (new.keys() - NEW_FIELDS)):
