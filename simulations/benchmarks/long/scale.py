@@ -30,6 +30,7 @@ PODS_PER_NAMESPACE = DEPLOYMENTS * REPLICAS
 FAULT_LOAD_S = 60
 DAEMON_SETS = "/apis/apps/v1/namespaces/default/daemonsets"
 ROLLED = "/api/v1/namespaces/team-0"
+SLICES = "/apis/discovery.k8s.io/v1/namespaces/team-0/endpointslices"
 
 
 def deployments(team: int) -> str:
@@ -109,7 +110,49 @@ def gaps_during(cluster: Cluster, fault: str, server: int) -> Iterator[None]:
         print(f"{fault}: no {what} for {result[f'{what}_longest_gap_ms']:.0f} ms{ended}", flush=True)
 
 
+def expose(cluster: Cluster) -> None:
+    """Gives each Deployment of the first team a Service."""
+    for name in (f"app-{number}" for number in range(DEPLOYMENTS)):
+        cluster.send("POST", f"{ROLLED}/services", {"metadata": {"name": name}, "spec": {"selector": {"app": name}, "ports": [{"port": 80}]}})
+    wait_until("the endpoints", lambda: sum(len(ready_endpoints(one)) for one in cluster.get(SLICES)["items"]) == PODS_PER_NAMESPACE)
+
+
+def ready_endpoints(endpoint_slice: Json) -> set[str]:
+    return {one["targetRef"]["name"] for one in endpoint_slice.get("endpoints") or [] if one["conditions"]["ready"]}
+
+
+def is_ready(node: Json) -> bool:
+    return any(one["type"] == "Ready" and one["status"] == "True" for one in node["status"]["conditions"])
+
+
+def versions_since(cluster: Cluster, collection: str, revision: int) -> Iterator[Json]:
+    """Yields every version of the collection's objects from that revision until now. An annotation on one of them marks the end."""
+    name = cluster.get(f"{collection}?limit=1")["items"][0]["metadata"]["name"]
+    end = json.loads(cluster.send("PATCH", f"{collection}/{name}", {"metadata": {"annotations": {"example.test/end": "true"}}}))
+
+    with contextlib.closing(cluster.connect(0)) as connection:
+        connection.request("GET", f"{collection}?watch=true&resourceVersion={revision}")
+        for line in connection.getresponse():
+            version = json.loads(line)["object"]
+            if version["metadata"]["resourceVersion"] == end["metadata"]["resourceVersion"]:
+                return
+            yield version
+    raise RuntimeError(f"the watch of {collection} ended early")
+
+
+def count_losses(cluster: Cluster, revision: int, slices: list[Json]) -> tuple[int, int]:
+    """Counts the nodes and the endpoints that were not ready at some time after the revision."""
+    nodes = {node["metadata"]["name"] for node in versions_since(cluster, "/api/v1/nodes", revision) if not is_ready(node)}
+    before = {one["metadata"]["name"]: ready_endpoints(one) for one in slices}
+    endpoints: set[str] = set()
+    for one in versions_since(cluster, SLICES, revision):
+        endpoints |= before.get(one["metadata"]["name"], set()) - ready_endpoints(one)
+    return len(nodes), len(endpoints)
+
+
 def restart_agents(cluster: Cluster, nodes: int) -> None:
+    expose(cluster)
+    slices = cluster.get(SLICES)
     with gaps_during(cluster, f"restart of {nodes} agents", server=0):
         cluster.restart_simulated_nodes()
 
@@ -119,6 +162,11 @@ def restart_agents(cluster: Cluster, nodes: int) -> None:
     wait_until("a new pod on every node", lambda: cluster.get(f"{DAEMON_SETS}/probe")["status"].get("numberReady") == nodes)
     cluster.send("DELETE", f"{DAEMON_SETS}/probe")
     wait_until("the end of those pods", lambda: not cluster.get("/api/v1/namespaces/default/pods?limit=1")["items"])
+
+    lost_nodes, lost_endpoints = count_losses(cluster, int(slices["metadata"]["resourceVersion"]), slices["items"])
+    print(f"the restart lost {lost_nodes} of {nodes} nodes and {lost_endpoints} of {PODS_PER_NAMESPACE} endpoints", flush=True)
+    if lost_nodes or lost_endpoints:
+        raise SystemExit("a restart of the agents must lose no node and no endpoint")
 
 
 def fail_over(cluster: Cluster) -> None:
