@@ -15,6 +15,7 @@ use eventstore_disk::{Store, StoreConfig};
 use recovery::new_cluster::{Notes, RestoreOptions, RestoreSeams, Restored, restore_in};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::cluster_settings;
 
 const NAME: &str = "restore matches history";
 /// Resources that hold observed state. Their observers recreate them, so a live restore leaves them alone.
@@ -220,6 +221,23 @@ pub fn desired_in(
         }
     }
     Ok(all)
+}
+
+/// A live restore must leave the cluster's settings and their definition as they are, also if its moment is before the upgrade that added them.
+pub fn keep_present_settings(
+    store: &Store,
+    secrets: &Secrets,
+    then: &mut DesiredState,
+) -> Result<(), Violation> {
+    let is_settings = |key: &Key| {
+        key.resource == cluster_settings::RESOURCE
+            || cluster_settings::is_definition(&key.resource, &key.name)
+    };
+    let present = desired_at(store, secrets, store.view().revision)?;
+
+    then.retain(|key, _| !is_settings(key));
+    then.extend(present.into_iter().filter(|(key, _)| is_settings(key)));
+    Ok(())
 }
 
 /// Marks the pods of revision `at` that finished later, and were deleted only after that. A live restore does not run them again.

@@ -136,6 +136,7 @@ pub(super) async fn check_restores(
     for at in [at, end] {
         let mut then = restored::desired_at(&store, secrets, at)?;
         restored::mark_finished_since(&store, at, &mut then)?;
+        restored::keep_present_settings(&store, secrets, &mut then)?;
         let body = json!({"at": at.to_string()});
         let result = post(cluster, &name, "/reckon/v1/restore", &body).await?;
         let view = converge(cluster, faults, agents, |cluster| {
