@@ -87,15 +87,19 @@ pub async fn continues(
 }
 
 /// The newest branch that the source may continue, or else a new one.
+///
+/// A branch whose end is pruned cannot be compared. It is not taken if a newer one has diverged, because the source may have left it for that one.
 pub async fn for_writing(archive: &Archive, source: &dyn Source) -> Result<Archive, ArchiveError> {
     if archive.branch().is_some() {
         return Ok(archive.clone());
     }
     let (cluster, mut possible) = (source.cluster().await?, None);
+    let mut has_diverged = false;
     for branch in all(archive, cluster).await?.into_iter().rev() {
         match continues(&branch, source).await? {
             Some(true) => return Ok(branch),
-            Some(false) => {}
+            Some(false) => has_diverged = true,
+            None if has_diverged => {}
             None => possible = possible.or(Some(branch)),
         }
     }

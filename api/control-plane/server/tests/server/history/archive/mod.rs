@@ -2,6 +2,7 @@
 
 mod ancestors;
 mod archiver;
+mod branches;
 mod buckets;
 mod chains;
 mod expire;
