@@ -116,10 +116,9 @@ pub async fn check_archive_restore(
     let restored = Store::open(directory, "state", config).map_err(violated)?;
     let verified = restored.verify(1..=summary.revision, |_| ());
     verified.map_err(violated)?;
-    check_equal(
-        &desired_at(store, secrets, at)?,
-        &desired_at(&restored, secrets, summary.revision)?,
-    )?;
+    let mut then = desired_at(store, secrets, at)?;
+    keep_present_settings(store, secrets, &mut then)?;
+    check_equal(&then, &desired_at(&restored, secrets, summary.revision)?)?;
     check_exact(store, at, &restored, &summary.notes)
 }
 
@@ -140,7 +139,12 @@ fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Resul
         let is_revoked = revoked.any(|note| note.object == key.to_string());
         // The caller compares the data of Secrets, which may have been sealed since.
         let may_differ = runs || is_retained || is_named || key.resource == "secrets";
-        let problem = match store.object_at(key, at).map_err(violated)? {
+        let from = if is_settings(key) {
+            before.revision
+        } else {
+            at
+        };
+        let problem = match store.object_at(key, from).map_err(violated)? {
             _ if key.resource == "nodes" => "is a Node",
             _ if is_pod && has_controller(&value) => "is owned by a controller",
             _ if runs && value["spec"].get("nodeName").is_some() => "is bound",
@@ -223,16 +227,17 @@ pub fn desired_in(
     Ok(all)
 }
 
-/// A live restore must leave the cluster's settings and their definition as they are, also if its moment is before the upgrade that added them.
+fn is_settings(key: &Key) -> bool {
+    key.resource == cluster_settings::RESOURCE
+        || cluster_settings::is_definition(&key.resource, &key.name)
+}
+
+/// A restore or a recovery must keep the cluster's settings and their definition, also if its moment is before the upgrade that added them.
 pub fn keep_present_settings(
     store: &Store,
     secrets: &Secrets,
     then: &mut DesiredState,
 ) -> Result<(), Violation> {
-    let is_settings = |key: &Key| {
-        key.resource == cluster_settings::RESOURCE
-            || cluster_settings::is_definition(&key.resource, &key.name)
-    };
     let present = desired_at(store, secrets, store.view().revision)?;
 
     then.retain(|key, _| !is_settings(key));
