@@ -23,6 +23,10 @@ Json = dict[str, Any]
 wait_until = functools.partial(waiting.until, seconds=600, tolerated=())
 
 
+def is_stored_file(descriptor: pathlib.Path) -> bool:
+    return os.path.realpath(descriptor).endswith((".sst", ".blob", ".segment"))
+
+
 class Cluster:
     def __init__(self, folder: pathlib.Path, cleanup: contextlib.ExitStack) -> None:
         self.folder = folder
@@ -70,7 +74,9 @@ class Cluster:
         return [int(status.split("VmRSS:")[1].split()[0]) * 1024 // 10**6 for status in statuses]
 
     def open_descriptors(self) -> list[int]:
-        return [len(os.listdir(f"/proc/{self.pid(server)}/fd")) for server in SERVERS]
+        """Leaves out the files of the store and the log, which grow with history up to their own limits. A deleted one counts."""
+        opened = [pathlib.Path(f"/proc/{self.pid(server)}/fd").iterdir() for server in SERVERS]
+        return [sum(not is_stored_file(descriptor) for descriptor in descriptors) for descriptors in opened]
 
     def threads(self) -> list[int]:
         return [len(os.listdir(f"/proc/{self.pid(server)}/task")) for server in SERVERS]
