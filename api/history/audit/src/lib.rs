@@ -25,6 +25,7 @@ pub mod unseen;
 pub mod verify;
 pub mod viewer;
 mod viewer_objects;
+mod viewer_undo;
 
 pub use compare::moment_or_now;
 pub use history::of_hidden_key as object_history;

@@ -7,10 +7,12 @@ use std::sync::Arc;
 use apiserver::registry::mirror;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
+use apiserver::secrets::Secrets;
 use eventstore::{Actor, ChangeRecord, Envelope, Folded, Key, Object, Outcome, View};
 use eventstore_disk::Store;
 use past::{Bounds, History, Read, Reader};
 use seams::Order;
+use serde_json::Value;
 use uuid::Uuid;
 
 use crate::viewer::Viewer;
@@ -19,6 +21,8 @@ struct Stored {
     store: Store,
     /// Whether a mirror's event gets the author that a later audit record named. That takes one more read.
     joins_authors: bool,
+    /// For the annotations by which a Secret belongs to a Helm release.
+    secrets: Secrets,
 }
 
 impl Stored {
@@ -35,6 +39,7 @@ pub fn unrestricted(store: &Store) -> Reader {
     Reader::new(Arc::new(Stored {
         store: store.clone(),
         joins_authors: false,
+        secrets: Secrets::default(),
     }))
 }
 
@@ -43,6 +48,16 @@ pub fn with_late_authors(store: &Store) -> Reader {
     Reader::new(Arc::new(Stored {
         store: store.clone(),
         joins_authors: true,
+        secrets: Secrets::default(),
+    }))
+}
+
+/// For the operations of the changes that a search lists. It is unrestricted too.
+pub(crate) fn for_operations(store: &Store, viewer: &Viewer) -> Reader {
+    Reader::new(Arc::new(Stored {
+        store: store.clone(),
+        joins_authors: true,
+        secrets: viewer.secrets(),
     }))
 }
 
@@ -60,7 +75,11 @@ pub(crate) fn join_author(store: &Store, mut event: Envelope) -> Envelope {
 
 /// For a request. It hides what belonged to earlier namespaces of a name from a viewer whose rights are only in the present one.
 pub fn reader(call: &RequestContext, viewer: &Viewer) -> Reader {
-    let mut reader = unrestricted(call.replica().store());
+    let mut reader = Reader::new(Arc::new(Stored {
+        store: call.replica().store().clone(),
+        joins_authors: false,
+        secrets: viewer.secrets(),
+    }));
     if let Some(versions) = call.api.settings().max_walk {
         reader = reader.with_bounds(Bounds { versions });
     }
@@ -154,5 +173,9 @@ impl History for Stored {
             Outcome::Rejected(_) => None,
         });
         Ok((!outcomes.is_empty()).then(|| events.collect()))
+    }
+
+    fn annotations(&self, object: &Object) -> Value {
+        self.secrets.show(object)["metadata"]["annotations"].take()
     }
 }

@@ -133,6 +133,12 @@ impl Viewer {
         caller.map_or_else(Secrets::default, |it| it.api.registry().secrets().clone())
     }
 
+    pub(super) fn is_on_mirror(&self) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|it| it.api.registry().is_mirror())
+    }
+
     pub fn is_administrator(&self) -> bool {
         self.limited().is_none()
     }

@@ -9,6 +9,7 @@ mod argo;
 mod flux;
 mod link;
 mod manager;
+mod operation;
 mod origin;
 pub mod report;
 mod source;

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, View};
+use serde_json::Value;
 use types::error::StatusError;
 use uuid::Uuid;
 
@@ -41,6 +42,11 @@ pub trait History: Send + Sync {
 
     /// The events of a request. None if its outcomes are no longer kept.
     fn accepted(&self, request: Uuid) -> Read<Option<Vec<u64>>>;
+
+    /// An object's annotations. A store that has the keys also gives those of an encrypted Secret.
+    fn annotations(&self, object: &Object) -> Value {
+        object.to_value()["metadata"]["annotations"].take()
+    }
 }
 
 /// None if that history is gone.

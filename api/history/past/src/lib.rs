@@ -1,13 +1,14 @@
 //! Reads the past for restore, recovery and diagnosis, and compares and merges its versions. It does no I/O.
 //!
 //! Every read goes through a [`Reader`], which hides the previous owner of a reused namespace, bounds each walk, and records what it cut.
-//! `stale` finds the pods that carry a change, and `trial` is what a restore asks of a sandbox.
+//! `operation` says which writes are one change, `stale` finds the pods that carry a change, and `trial` is what a restore asks of a sandbox.
 
 pub mod described;
 pub mod desired;
 pub mod diff;
 mod history;
 mod moment;
+pub mod operation;
 pub mod owners;
 mod reader;
 pub mod revert;

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Text, View};
+use serde_json::Value;
 use types::error::StatusError;
 use uuid::Uuid;
 
@@ -228,6 +229,11 @@ impl Reader {
         memory.cached_changes += event.happened.changes().len() + 1;
         memory.events.insert(event.last, event.clone());
         event
+    }
+
+    /// Also of a Secret that the caller may not read, so they must reach no answer.
+    pub(crate) fn annotations(&self, object: &Object) -> Value {
+        self.history.annotations(object)
     }
 
     fn record(&self, cut: Cut) {
