@@ -91,6 +91,12 @@ pub struct HelmOperation {
     pub version: u64,
     /// `install`, `upgrade`, `rollback` or `uninstall`.
     pub action: String,
+    /// An undo with this `id` takes back the whole operation. Absent for a caller who may undo changes, but not Helm's record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// Whether the changed object is Helm's own record of the release.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub record: bool,
 }
 
 /// A user's deletion of an object, its owner or its namespace.

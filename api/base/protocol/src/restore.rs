@@ -120,7 +120,7 @@ pub struct UndoSelection {
     /// With `revision`: further events.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revisions: Vec<u64>,
-    /// The events of the request or restore that has this Audit-Id, or of the kubectl command that has this id.
+    /// The events of the request or restore that has this Audit-Id, or of the kubectl command or the Helm operation that has this id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub id: Option<Uuid>,
@@ -212,6 +212,9 @@ pub struct RestoreResult {
     /// For an undo: the selected events.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub undone: Vec<u64>,
+    /// Present if an undo takes only a part of a Helm operation or a kubectl command. A warning has the command for the whole.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part: Option<OperationPart>,
     /// For an undo: what has changed again, and stays so.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<RestoreNote>,
@@ -276,6 +279,18 @@ impl RestoreResult {
             && self.conflicts.is_empty()
             && self.stale_pods.is_empty()
     }
+}
+
+/// What an undo leaves of an operation.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct OperationPart {
+    /// Of a Helm operation: its other events that the caller may read, without those of Helm's records.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rest: Vec<u64>,
+    /// Whether the operation deleted something that is still gone.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub leaves_deletions: bool,
 }
 
 /// Whether an object, or what a program changed, gets its earlier version. No keeps the present one.

@@ -20,7 +20,7 @@ const LINK_COST: usize = 8 << 10;
 pub(crate) struct PageLinks<'a> {
     store: &'a Store,
     viewer: &'a Viewer,
-    links: Links,
+    pub links: Links,
     /// The event of the last change. One event may have hundreds.
     event: Option<Arc<Envelope>>,
     /// By the revision of a deletion that took other objects along.
@@ -68,7 +68,8 @@ impl<'a> PageLinks<'a> {
         Ok(link)
     }
 
-    fn version(&mut self, event: &Envelope, record: &ChangeRecord) -> Version {
+    /// With the author that a mirror learned later.
+    pub fn version(&mut self, event: &Envelope, record: &ChangeRecord) -> Version {
         let known = self.event.take().filter(|it| it.last == event.last);
         let event = known
             .unwrap_or_else(|| Arc::new(stored_history::join_author(self.store, event.clone())));

@@ -1,60 +1,52 @@
 //! On a mirror, Helm takes its own operations back: its records and the objects cannot be changed in one step.
 
 use apiserver::registry::mirror::Origin;
+use audit::viewer::Viewer;
 use eventstore::{Key, View};
-use protocol::shell_quote;
+use past::operation::{Helm, HelmRecord, RECORD_STORAGE, helm_command};
+use past::{Read, Reader};
+use protocol::UndoSelection;
 use restore_rules::notes::Note;
 use restore_rules::reason::{Reason, Warning};
 use serde_json::Value;
 use types::error::StatusError;
-use types::json::text;
 
-use audit::viewer::Viewer;
-
-/// Fails with the command to run, unless Helm has deleted the release's records.
+/// Fails with the command to run if the selection is a Helm operation, unless Helm has deleted the release's records.
 pub(super) fn refer_to_helm(
-    view: &View,
+    reader: &Reader,
     viewer: &Viewer,
     namespace: &str,
-    release: &str,
-) -> Result<(), StatusError> {
-    let prefix = format!("sh.helm.release.v1.{release}.v");
-    let records = ["secrets", "configmaps"]
-        .into_iter()
-        .flat_map(|it| view.list(it, Some(namespace)))
-        .filter_map(|it| {
-            let version: u64 = it.key.name.strip_prefix(&prefix)?.parse().ok()?;
-            viewer.sees(&it.key).then(|| {
-                (
-                    version,
-                    text(&it.to_value()["metadata"]["labels"]["status"]).to_owned(),
-                )
-            })
-        });
-    let mut records = std::collections::BTreeMap::from_iter(records);
-    let (name, secrets) = (shell_quote(release), Key::new("secrets", namespace, ""));
-    let command = match records.pop_last() {
-        None if viewer.sees(&secrets)
-            && !Origin::of(view).is_some_and(|it| it.scope.lacks(&secrets)) =>
-        {
-            return Ok(());
-        }
-        Some((version, status)) if status.starts_with("uninstall") => {
-            format!("rollback {name} {version}")
-        }
-        Some((1, _)) => format!("uninstall {name}"),
-        _ => match records
-            .iter()
-            .rfind(|(_, status)| matches!(status.as_str(), "deployed" | "superseded"))
-        {
-            Some((version, _)) => format!("rollback {name} {version}"),
-            None => format!("rollback {name}"),
-        },
+    selection: &UndoSelection,
+) -> Read<()> {
+    let command = match (&selection.release, selection.id) {
+        (Some(release), _) => of_release(&reader.view(), viewer, namespace, release),
+        (None, Some(id)) => Helm::with_id(reader, id)?
+            .filter(|it| viewer.sees_change(&it.start.record) || it.namespace == namespace)
+            .and_then(|it| it.command_in_source(reader, viewer)),
+        (None, None) => None,
     };
-    Err(StatusError::bad_request(format!(
-        "nothing was changed, because only Helm can keep a release whole in a mirror's source. Run there: helm {command} -n {}",
-        shell_quote(namespace)
-    )))
+
+    command.map_or(Ok(()), |command| {
+        Err(StatusError::bad_request(format!(
+            "nothing was changed, because only Helm can keep a release whole in a mirror's source. Run there: {command}"
+        )))
+    })
+}
+
+fn of_release(view: &View, viewer: &Viewer, namespace: &str, release: &str) -> Option<String> {
+    let is_record =
+        |key: &Key| HelmRecord::of(key).is_some_and(|it| it.release == release) && viewer.sees(key);
+    let stored = RECORD_STORAGE.iter();
+    let stored = stored.flat_map(|it| view.list(it, Some(namespace)));
+    let records = Vec::from_iter(stored.filter(|it| is_record(&it.key)).map(|it| &**it));
+
+    let secrets = Key::new("secrets", namespace, "");
+    let sees_all =
+        viewer.sees(&secrets) && !Origin::of(view).is_some_and(|it| it.scope.lacks(&secrets));
+    if records.is_empty() && sees_all {
+        return None;
+    }
+    Some(helm_command(namespace, release, records))
 }
 
 pub(super) fn warning(key: &Key, object: &Value) -> Option<Note> {

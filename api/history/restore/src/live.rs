@@ -79,14 +79,12 @@ pub async fn serve(
     let namespace = body.namespace.as_deref().unwrap_or_default();
     rights.check_namespace(namespace).await?;
     let view = now(call).await?;
-    if let Some(release) = body
-        .undo
-        .as_ref()
-        .and_then(|it| it.release.as_ref())
-        .filter(|_| call.registry().is_mirror())
-    {
+    if let Some(selection) = body.undo.as_ref().filter(|_| call.registry().is_mirror()) {
+        let viewer = &rights.viewer;
+        let reader = &stored_history::reader(call, viewer);
         loop {
-            let answer = super::helm::refer_to_helm(&view, &rights.viewer, namespace, release);
+            let answer =
+                blocking(|| super::helm::refer_to_helm(reader, viewer, namespace, selection));
             if !rights.viewer.confirm().await {
                 break answer?;
             }

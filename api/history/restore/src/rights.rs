@@ -164,6 +164,10 @@ impl Caller for Rights {
         self.viewer.may(&own("create", RESTORES, namespace))
     }
 
+    fn rights(&self) -> &dyn past::operation::Rights {
+        &self.viewer
+    }
+
     fn open(&self, object: &Arc<Object>) -> Option<Value> {
         if self.masks(&object.key) {
             return None;

@@ -12,7 +12,7 @@ use super::request::Search;
 use crate::last_change::is_baseline;
 use crate::managed::{self, PageLinks};
 use crate::viewer::Viewer;
-use crate::{certificates, mutations};
+use crate::{certificates, mutations, stored_history};
 use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
@@ -21,7 +21,8 @@ use eventstore_disk::{Origin, ReadError, Store, Verb};
 use gitops::Link;
 use kinds::catalog::Catalog;
 use past::diff;
-use protocol::{Change, ChangePage, Coverage, Folded, Unseen, UnseenReason};
+use past::operation::{Operation, Operations};
+use protocol::{Change, ChangePage, Coverage, Folded, HelmOperation, Unseen, UnseenReason};
 use seams::{Order, blocking};
 use serde_json::Value;
 use std::sync::Arc;
@@ -33,13 +34,15 @@ const PAGE_BUDGET: usize = 4 << 20;
 pub(super) const SEEK_COST: usize = 2 << 10;
 /// The cost of parsing and comparing one byte of an object.
 const PARSE_COST: usize = 2;
+/// The cost of finding a change's operation: its object, and at times Helm's records.
+const OPERATION_COST: usize = 4 * SEEK_COST;
 const BATCH_BYTES: usize = 64 << 10;
 /// How often a page is read if pruning keeps removing what it reads.
 const MAX_ATTEMPTS: usize = 3;
 
 pub(super) enum ScanError {
     Read(ReadError),
-    /// From the check of a link to Argo CD or Flux.
+    /// From the check of a link to Argo CD or Flux, or the search for Helm's operation.
     Link(StatusError),
 }
 
@@ -117,6 +120,7 @@ pub(super) fn page(
             search,
             deleters: Deleters::new(store, &catalog),
             links: PageLinks::new(store, viewer),
+            operations: Operations::new(&stored_history::for_operations(store, viewer)),
             entered: Entered::default(),
             cost: 0,
             page: Page {
@@ -148,6 +152,7 @@ pub(super) struct Scan<'a> {
     pub search: &'a Search,
     deleters: Deleters<'a>,
     links: PageLinks<'a>,
+    operations: Operations,
     pub entered: Entered,
     pub cost: usize,
     pub page: Page,
@@ -358,13 +363,30 @@ impl Scan<'_> {
                 item.mutations = mutations::of(self.store, event, item.key.as_ref())?;
                 item.managed = link.map(|link| managed::managed_by(&link, self.viewer));
                 if filter.summarize {
-                    item.operation =
-                        super::helm::operation(self.store, event, record, &mut self.cost)?;
+                    item.operation = self.helm_operation(event, record)?;
                 }
                 self.page.items.push(item);
             }
         }
         Ok(())
+    }
+
+    fn helm_operation(
+        &mut self,
+        event: &Envelope,
+        record: &ChangeRecord,
+    ) -> Result<Option<HelmOperation>, ScanError> {
+        let write = self.links.version(event, record);
+        if !write.is_edit() || event.command_id().is_some() {
+            return Ok(None);
+        }
+
+        self.cost += OPERATION_COST;
+        let operation = self.operations.of(&write, &self.links.links);
+        Ok(match operation.map_err(ScanError::Link)? {
+            Operation::Helm(helm) => Some(super::operation::describe(&helm, &write, self.viewer)),
+            Operation::Sync(_) | Operation::Command(_) | Operation::Event(_) => None,
+        })
     }
 
     fn causes(

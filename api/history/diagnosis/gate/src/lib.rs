@@ -12,7 +12,7 @@ mod watch;
 
 pub use recheck::{Obstacle, Repetition};
 pub use release::{Allowances, Gate, is_running_job};
-pub use service::{Round, Service, ServiceWatch};
+pub use service::{Foregone, Round, Service, ServiceWatch};
 pub use undo::after_undo;
 pub use verdict::{Verdict, verdict, watched};
 pub use watch::{Limits, Watch};

@@ -23,6 +23,14 @@ pub enum Service {
     Unknown,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Foregone {
+    StalePods,
+    /// The undo takes only a part of an operation, whose rest deleted something. What is gone has no health.
+    DeletionsLeft,
+    Unchecked,
+}
+
 pub struct ServiceWatch<'a> {
     request: &'a RestoreRequest,
     first: &'a RestoreResult,
@@ -47,14 +55,17 @@ impl<'a> ServiceWatch<'a> {
         }
     }
 
-    /// The verdict, if no wait can change it. Of the pods that carry the change, only a Job's end by themselves.
-    pub fn foregone(&self) -> Option<Service> {
+    /// Why no wait can end with the service back. Of the pods that carry the change, only a Job's end by themselves.
+    pub fn foregone(&self) -> Option<Foregone> {
         let first = self.first;
         let mut stale = first.stale_pods.iter();
         if stale.any(|it| !first.of_jobs.contains(&it.key)) {
-            return Some(Service::NotBack);
+            return Some(Foregone::StalePods);
         }
-        (!first.unchecked.is_empty()).then_some(Service::Unknown)
+        if first.part.as_ref().is_some_and(|it| it.leaves_deletions) {
+            return Some(Foregone::DeletionsLeft);
+        }
+        (!first.unchecked.is_empty()).then_some(Foregone::Unchecked)
     }
 
     /// The request that checks the objects in each round.
@@ -168,8 +179,10 @@ mod tests {
             again: from_value(again.clone()).unwrap(),
         };
         let mut watch = ServiceWatch::new(&request, &first, Duration::from_secs(60));
-        if let Some(verdict) = watch.foregone() {
-            return (verdict, 0);
+        match watch.foregone() {
+            Some(Foregone::StalePods) => return (NotBack, 0),
+            Some(Foregone::DeletionsLeft | Foregone::Unchecked) => return (Unknown, 0),
+            None => {}
         }
 
         let mut elapsed = Duration::ZERO;
@@ -205,6 +218,12 @@ mod tests {
             (json!({}), Value::Null, (Unknown, 60)),
             (json!({}), json!({"unchecked": note}), (Unknown, 60)),
             (json!({"unchecked": note}), json!({}), (Unknown, 0)),
+            (json!({"part": {"rest": [6]}}), json!({}), (Back, 16)),
+            (
+                json!({"part": {"leavesDeletions": true}}),
+                json!({}),
+                (Unknown, 0),
+            ),
             (json!({"stalePods": note}), json!({}), (NotBack, 0)),
             (
                 json!({"stalePods": note, "ofJobs": ["pods/shop/a"]}),

@@ -1,4 +1,5 @@
 //! What is watched after an undo or a restore: the objects of the undone events and of its own, compared with the time before the change.
+//! The undo of a part of a Helm operation also watches the objects of the rest, because the graph may have no edge that leads to them.
 
 use protocol::RestoreResult;
 
@@ -7,11 +8,12 @@ const MAX_FURTHER_EVENTS: usize = 200;
 
 /// The parameters for `/reckon/v1/faults`. Empty after a restore that wrote nothing, for which any fault counts.
 pub fn after_undo(result: &RestoreResult) -> String {
-    let (first_undone, other_undone) = result.undone.split_at(result.undone.len().min(1));
-    let mut events = first_undone
-        .iter()
-        .chain(&result.revisions)
-        .chain(other_undone);
+    let mut changes = result.undone.clone();
+    changes.extend(result.part.iter().flat_map(|it| &it.rest));
+    changes.sort_unstable();
+
+    let (earliest, others) = changes.split_at(changes.len().min(1));
+    let mut events = earliest.iter().chain(&result.revisions).chain(others);
     let Some(first) = events.next() else {
         return String::new();
     };
@@ -40,6 +42,10 @@ mod tests {
             (
                 json!({"at": 4, "revisions": [9, 10]}),
                 "affectedBy=9&alsoBy=10&baseline=4",
+            ),
+            (
+                json!({"undone": [5], "revisions": [9], "part": {"rest": [3, 6]}}),
+                "affectedBy=3&alsoBy=9,5,6",
             ),
             (json!({"at": 4}), ""),
         ] {

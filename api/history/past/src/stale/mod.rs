@@ -14,6 +14,7 @@ use std::sync::Arc;
 use eventstore::{Key, Object, PODS, View};
 use kinds::catalog::Catalog;
 use serde_json::Value;
+use types::json::items;
 
 use crate::history::Read;
 use crate::owners;
@@ -136,6 +137,10 @@ fn find_in(
 ) -> Read<()> {
     let mut members = Vec::new();
     for pod in Pod::changed_in(search, namespace) {
+        if has_lost_owner(search, &pod) {
+            continue;
+        }
+
         let (workload, is_cut) = search.reader.noting_cuts(|| Workload::of(search, &pod))?;
         if is_cut && let Some(key) = changed_workload(search, workload.as_ref()) {
             found.gaps.insert((key.clone(), pod.gap()));
@@ -171,6 +176,30 @@ fn find_in(
             .extend(stays(pod, workload, source, template.is_some(), blocker)?);
     }
     Ok(())
+}
+
+/// Whether its controller, or a controller of that, is gone or being deleted, so that the garbage collector will delete the pod.
+fn has_lost_owner(search: Search, pod: &Pod) -> bool {
+    let mut dependent = pod.value.clone();
+    for _ in 0..owners::MAX_ANCESTORS {
+        let reference = owners::controller(&dependent);
+        let Some(owner) = reference.and_then(|it| owners::resolve(search.catalog, &dependent, it))
+        else {
+            return false;
+        };
+        let live = search.view.get(&owner.key);
+        let Some(live) = live.filter(|it| it.uid().to_string() == owner.uid) else {
+            return true;
+        };
+
+        dependent = live.to_value();
+        if live.is_terminating() {
+            // Any other finalizer may hold the owner, and with it the pod, for long.
+            return items(&dependent["metadata"]["finalizers"])
+                .contains(&"foregroundDeletion".into());
+        }
+    }
+    false
 }
 
 fn changed_workload<'a>(search: Search, workload: Option<&'a Workload>) -> Option<&'a Key> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use admission::write::{Refusal, Write};
 use eventstore::{Key, Object};
 use kinds::mask::RemovedValues;
+use past::operation::Rights;
 use serde_json::Value;
 
 pub const SECRET_NEEDS_RIGHT: &str =
@@ -29,6 +30,9 @@ pub trait Caller {
 
     /// An empty name stands for the cluster.
     fn may_restore_in(&self, namespace: &str) -> bool;
+
+    /// For the commands that a result offers.
+    fn rights(&self) -> &dyn Rights;
 
     fn check_write(&self, write: &Write) -> Result<(), Refusal>;
 

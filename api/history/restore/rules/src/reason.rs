@@ -523,11 +523,15 @@ pub enum NotReplaced {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Warning {
     OutsideNamespace,
-    /// The selected revision's command made other changes.
-    RestOfCommand {
-        other: Key,
+    /// The selected change's operation made other changes.
+    PartOfOperation {
+        /// Such as `Helm upgrade shop v2`. None for a kubectl command.
+        helm: Option<String>,
+        /// One of the other objects that the caller sees, and the number of further ones.
+        other: Option<Key>,
         more: usize,
-        id: uuid::Uuid,
+        /// The command for all of it, if the caller can run that.
+        whole: Option<String>,
     },
     UnknownLiveKind {
         entry: String,

@@ -337,6 +337,7 @@ impl Run {
 
         if let Some(undo) = &goal.selector.undo {
             result.undone = undo.events.iter().copied().collect();
+            result.part = undo.rest.report(&self.reader.view(), &self.restored);
             let was_undone = self.restored.is_empty() && result.is_complete();
             if was_undone && undo.has_earlier_operation {
                 result.earlier_operation = Some(commands.again(|request| {

@@ -92,13 +92,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         args.force_conflicts,
         if args.dry_run { "&dryRun=All" } else { "" },
     );
-    let scope = match args.wait {
-        Some(_) => {
-            client.require_supported_release().await?;
-            super::health_watch::scope(&client, namespace.map_or("default", String::as_str)).await?
-        }
-        None => None,
-    };
+    if args.wait.is_some() {
+        client.require_supported_release().await?;
+    }
     let report: Received<ApplyResult> = match client.post(&path, &ApplyRequest { files }).await {
         Err(RequestError::Rejected { code, message, .. }) if code == 422 => bail!(message),
         answer => answer?,
@@ -117,11 +113,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 quiet: args.quiet_period.map(Duration::from_secs),
                 undoes: args.undo_on_failure,
             };
-            let release = wait::Release {
-                client: &client,
-                scope,
-                revision,
-            };
+            let release = wait::Release::new(&client, namespace.map(String::as_str), revision);
             let allowances = Allowances {
                 broken: args.accept_broken,
                 running_jobs: args.ignore_running_jobs,

@@ -1,5 +1,7 @@
 //! Follows the health of some events' objects, and of what depends on them, for the `--wait` of `apply`, `undo` and `restore`.
 
+use std::sync::OnceLock;
+
 use anyhow::{Context, Result};
 use protocol::{Faults, HealthState};
 use release_gate::{Limits, Verdict, Watch};
@@ -15,37 +17,66 @@ pub const NOT_BACK: &str = "The service is not back.";
 
 pub struct Subject<'a> {
     pub client: &'a Client,
-    /// None for the cluster.
-    pub scope: Option<String>,
+    /// What is watched if the caller may not watch the cluster.
+    namespace: String,
+    /// Known from the first answer on. None for the cluster.
+    scope: OnceLock<Option<String>>,
     /// The parameters of `/reckon/v1/faults` that name the events.
-    pub query: String,
+    query: String,
 }
 
-/// Finds out whether the caller can watch the cluster, or only its namespace.
-pub async fn scope(client: &Client, namespace: &str) -> Result<Option<String>> {
-    let probe = async |namespace| {
-        client
-            .read::<Faults>(&format!(
-                "/reckon/v1/faults?namespace={}",
-                escape(namespace)
-            ))
-            .await
-    };
-    let (answer, scope) = match probe("").await {
-        Err(RequestError::Rejected { code, .. }) if code == 403 => {
-            (probe(namespace).await, Some(namespace.to_owned()))
+impl<'a> Subject<'a> {
+    /// It watches the cluster, or for a caller without that right `namespace`.
+    pub fn new(client: &'a Client, namespace: Option<&str>, query: String) -> Self {
+        Self {
+            client,
+            namespace: namespace.unwrap_or("default").to_owned(),
+            scope: OnceLock::new(),
+            query,
         }
-        answer => (answer, None),
-    };
-    answer?;
-    Ok(scope)
-}
+    }
 
-impl Subject<'_> {
+    /// It watches every object of a namespace, or without one of the cluster.
+    pub fn all_in(client: &'a Client, namespace: Option<&str>) -> Self {
+        Self {
+            scope: OnceLock::from(namespace.map(str::to_owned)),
+            ..Self::new(client, namespace, String::new())
+        }
+    }
+
+    /// The namespace to which the answers so far were limited.
+    pub fn scope(&self) -> Option<&str> {
+        self.scope.get()?.as_deref()
+    }
+
     pub async fn faults(&self, watch: &Watch) -> Result<Faults, RequestError> {
+        if let Some(scope) = self.scope.get() {
+            return self.ask(scope.as_deref(), watch).await;
+        }
+
+        let mut scope = None;
+        let mut answer = self.ask(scope, watch).await;
+        if self.is_refused(&answer) {
+            scope = Some(self.namespace.as_str());
+            answer = self.ask(scope, watch).await;
+        }
+        if answer.is_ok() {
+            self.scope.get_or_init(|| scope.map(str::to_owned));
+        }
+        answer
+    }
+
+    /// Whether the caller has lacked the right from the start, so that it is no use to ask again.
+    pub fn is_refused(&self, answer: &Result<Faults, RequestError>) -> bool {
+        let is_forbidden =
+            matches!(answer, Err(RequestError::Rejected { code, .. }) if *code == 403);
+        is_forbidden && self.scope.get().is_none()
+    }
+
+    async fn ask(&self, scope: Option<&str>, watch: &Watch) -> Result<Faults, RequestError> {
         let path = format!(
             "/reckon/v1/faults?namespace={}&{}&probes={}",
-            escape(self.scope.as_deref().unwrap_or_default()),
+            escape(scope.unwrap_or_default()),
             self.query,
             watch.needs_probes()
         );
@@ -69,9 +100,9 @@ impl Subject<'_> {
     pub async fn is_back(&self, limits: Limits) -> Result<bool> {
         let faults = self.poll(limits).await;
         let faults = faults.context("failed to check whether the service is back")?;
-        report(&faults)?;
         // No release is on trial, so every verdict of guilt means the same.
         let verdict = release_gate::verdict(&faults, 0);
+        report(&faults, verdict == Verdict::Passed)?;
         output::line(match verdict {
             Verdict::Passed => BACK,
             Verdict::Incomplete => {
@@ -83,13 +114,11 @@ impl Subject<'_> {
     }
 }
 
-/// The diagnoses, and a line for each object that is not as asked.
-pub fn report(faults: &Faults) -> Result<()> {
-    if faults
-        .groups
-        .iter()
-        .any(|it| it.state != HealthState::AsAsked)
-    {
+/// A line for each object that has failed, is in progress or is at risk. The diagnoses come first, unless the wait has passed: they would
+/// then be of faults that are over.
+pub fn report(faults: &Faults, has_passed: bool) -> Result<()> {
+    let mut groups = faults.groups.iter();
+    if !has_passed && groups.any(|it| it.state != HealthState::AsAsked) {
         output::write(&why::diagnosis::faults(faults, None))?;
         output::line("");
     } else {
@@ -97,11 +126,10 @@ pub fn report(faults: &Faults) -> Result<()> {
     }
     for object in release_gate::watched(faults) {
         let state = match object.state {
-            HealthState::AsAsked => continue,
             HealthState::InProgress => "is still in progress",
             HealthState::Failed => "has failed",
             HealthState::AtRisk => "is at risk",
-            _ => "reports no health",
+            _ => continue,
         };
         let symptom = object.symptom.map_or_default(|it| format!(": {it}"));
         output::line(&output::escape(&format!(

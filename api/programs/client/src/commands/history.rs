@@ -133,7 +133,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         (None, None) => Scope::Cluster,
     })
     .wide(args.wide)
-    .by_command(!args.unfold);
+    .by_operation(!args.unfold);
     if args.follow {
         return follow(&args, &search, table, limit).await;
     }

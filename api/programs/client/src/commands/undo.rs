@@ -30,7 +30,7 @@ pub struct Args {
     /// The revisions of the changes; with --since, only the changes of this KIND or KIND/NAME
     #[arg(conflicts_with_all = ["id", "release"])]
     revision: Vec<String>,
-    /// Undo the request, restore or undo that has this Audit-Id, or the kubectl command that 'reckon history' shows with this id
+    /// Undo the request, restore or undo that has this Audit-Id, or the kubectl command or Helm operation that 'reckon history' shows with this id
     #[arg(long, conflicts_with = "release")]
     id: Option<String>,
     /// Undo the changes of this user, also as an impersonator

@@ -699,14 +699,23 @@ fn warning(warning: &Warning, caller: &dyn Caller) -> String {
         Warning::OutsideNamespace => {
             "its change is not undone, because it is outside the namespace".to_owned()
         }
-        Warning::RestOfCommand { other, more, id } => {
-            let more = match more {
-                0 => String::new(),
-                count => format!(" and {count} more"),
+        Warning::PartOfOperation {
+            helm,
+            other,
+            more,
+            whole,
+        } => {
+            let operation = helm.as_deref().unwrap_or("a kubectl command");
+            let others = match (other, more) {
+                (None, _) => String::new(),
+                (Some(other), 0) => format!(", which also changed {other}"),
+                (Some(other), more) => format!(", which also changed {other} and {more} more"),
             };
-            format!(
-                "the same command also changed {other}{more}; to undo all of it: reckon undo --id {id}"
-            )
+            let whole = match whole {
+                Some(command) => format!("to undo all of it: {command}"),
+                None => "you lack the rights to undo all of it".to_owned(),
+            };
+            format!("this is only a part of {operation}{others}; {whole}")
         }
         Warning::UnknownLiveKind { entry, word } => unknown_live_kind(entry, word),
         Warning::NeedsDeleted(it) => format!(

@@ -194,6 +194,22 @@ impl History for Memory {
 pub struct Administrator {
     /// A resource that the caller may not read.
     pub forbidden: Option<String>,
+    pub is_on_mirror: bool,
+}
+
+impl past::operation::Rights for Administrator {
+    fn sees(&self, key: &Key) -> bool {
+        Caller::sees(self, key)
+    }
+    fn may_undo_in(&self, _: &str) -> bool {
+        true
+    }
+    fn may_undo(&self, change: &eventstore::ChangeRecord) -> bool {
+        Caller::sees(self, &change.key)
+    }
+    fn is_mirror(&self) -> bool {
+        self.is_on_mirror
+    }
 }
 
 impl Caller for Administrator {
@@ -208,6 +224,9 @@ impl Caller for Administrator {
     }
     fn may_restore_in(&self, _: &str) -> bool {
         true
+    }
+    fn rights(&self) -> &dyn past::operation::Rights {
+        self
     }
     fn check_write(&self, _: &Write) -> Result<(), Refusal> {
         Ok(())

@@ -19,10 +19,8 @@ use crate::rest::{Client, RequestError};
 const MAX_NAMED: usize = 8;
 
 pub struct Release<'a> {
-    pub client: &'a Client,
-    /// None for the cluster.
-    pub scope: Option<String>,
-    pub revision: u64,
+    subject: Subject<'a>,
+    revision: u64,
 }
 
 /// The last answer of the gate.
@@ -33,7 +31,14 @@ struct Outcome {
     elapsed: Duration,
 }
 
-impl Release<'_> {
+impl<'a> Release<'a> {
+    pub fn new(client: &'a Client, namespace: Option<&str>, revision: u64) -> Self {
+        Self {
+            subject: Subject::new(client, namespace, format!("affectedBy={revision}")),
+            revision,
+        }
+    }
+
     pub async fn watch(
         self,
         applied: &ApplyResult,
@@ -46,16 +51,16 @@ impl Release<'_> {
         let outcome = outcome
             .with_context(|| format!("failed to watch revision {revision}, which stays applied"))?;
 
-        let is_outside = |own: &String| applied.objects.iter().any(|it| it.namespace != *own);
-        let is_partial = self.scope.as_ref().is_some_and(is_outside);
-        if let Some(namespace) = &self.scope {
+        let is_outside = |own: &str| applied.objects.iter().any(|it| it.namespace != own);
+        let is_partial = self.subject.scope().is_some_and(is_outside);
+        if let Some(namespace) = self.subject.scope() {
             output::eprint_line(&format!(
                 "Only the namespace {namespace} was watched, for lack of rights."
             ));
         }
 
         let verdict = gate.verdict(&outcome.faults);
-        report(&outcome.faults)?;
+        report(&outcome.faults, verdict == Verdict::Passed)?;
         report_broken(&outcome.faults);
         if verdict.is_success() && !is_partial {
             report_success(&outcome, &gate, verdict);
@@ -88,12 +93,13 @@ impl Release<'_> {
     async fn poll(&self, gate: &mut Gate) -> Result<Outcome, RequestError> {
         let began = Instant::now();
         loop {
-            let mut answer = self.subject().faults(&gate.watch).await;
+            let mut answer = self.subject.faults(&gate.watch).await;
             let left_out = answer.as_mut().map(|it| gate.leave_out(it));
             let left_out = left_out.unwrap_or_default();
 
             let elapsed = began.elapsed();
-            let Some(pause) = gate.observe(elapsed, answer.as_ref().ok()) else {
+            let pause = gate.observe(elapsed, answer.as_ref().ok());
+            let Some(pause) = pause.filter(|_| !self.subject.is_refused(&answer)) else {
                 return answer.map(|faults| Outcome {
                     faults,
                     left_out,
@@ -104,19 +110,11 @@ impl Release<'_> {
         }
     }
 
-    fn subject(&self) -> Subject<'_> {
-        Subject {
-            client: self.client,
-            scope: self.scope.clone(),
-            query: format!("affectedBy={}", self.revision),
-        }
-    }
-
     /// It selects a range of one event, because the undo of a range runs no other program's finalizer.
     async fn undo(self, limits: Limits) -> Result<()> {
         let only = Some(self.revision.to_string());
         let request = RestoreRequest {
-            namespace: self.scope.clone(),
+            namespace: self.subject.scope().map(str::to_owned),
             undo: Some(UndoSelection {
                 since: only.clone(),
                 until: only,
@@ -126,7 +124,9 @@ impl Release<'_> {
         };
         output::line("");
         let flags = live_restore::Flags::without_questions();
-        if live_restore::run(self.client, request, &flags, None, None).await? != ExitCode::SUCCESS {
+        if live_restore::run(self.subject.client, request, &flags, None, None).await?
+            != ExitCode::SUCCESS
+        {
             output::eprint_line("The undo is incomplete, so the service may not be back.");
             return Ok(());
         }
@@ -135,7 +135,7 @@ impl Release<'_> {
             ..limits
         };
         output::line("");
-        self.subject().is_back(limits).await.map(drop)
+        self.subject.is_back(limits).await.map(drop)
     }
 }
 

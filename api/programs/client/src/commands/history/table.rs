@@ -2,6 +2,8 @@
 //!
 //! The actor is never shortened. Output to a pipe or a file is always a table, whatever its width.
 
+use std::collections::BTreeMap;
+
 use protocol::{Actor, Change, Folded, Received};
 use textwrap::{Options, WordSplitter};
 use unicode_width::UnicodeWidthStr;
@@ -40,7 +42,7 @@ pub struct Table {
     columns: Vec<usize>,
     has_header: bool,
     is_wide: bool,
-    by_command: bool,
+    by_operation: bool,
 }
 
 impl Table {
@@ -61,9 +63,12 @@ impl Table {
         }
     }
 
-    /// Whether the requests of one kubectl command share a row.
-    pub fn by_command(self, by_command: bool) -> Self {
-        Self { by_command, ..self }
+    /// Whether the requests of one kubectl command or Helm operation share a row.
+    pub fn by_operation(self, by_operation: bool) -> Self {
+        Self {
+            by_operation,
+            ..self
+        }
     }
 
     fn new(scope: Scope, width: Option<usize>) -> Self {
@@ -73,7 +78,7 @@ impl Table {
             columns: Vec::new(),
             has_header: false,
             is_wide: false,
-            by_command: false,
+            by_operation: false,
         }
     }
 
@@ -148,35 +153,13 @@ impl Table {
 
     /// One change each, or all changes of a kubectl command or a Helm operation.
     fn entries<'a>(&self, items: &'a [Received<Change>]) -> Vec<Vec<&'a Change>> {
-        let (mut entries, mut last) = (
-            Vec::<Vec<&Change>>::new(),
-            std::collections::BTreeMap::new(),
-        );
-        let mut commands = std::collections::BTreeMap::new();
+        let groups = self.by_operation && self.scope > Scope::Object && !self.is_wide;
+        let mut entries = Vec::<Vec<&Change>>::new();
+        let mut positions = BTreeMap::new();
         for item in items {
             let mut position = entries.len();
-            if let Some(command) = item
-                .event
-                .command
-                .as_ref()
-                .filter(|_| self.by_command && self.scope > Scope::Object && !self.is_wide)
-            {
-                position = *commands.entry(&command.id).or_insert(position);
-            }
-            if let Some(operation) = item
-                .operation
-                .as_ref()
-                .filter(|_| self.scope > Scope::Object && !self.is_wide)
-            {
-                let known: &mut usize = last
-                    .entry((&operation.namespace, &operation.release))
-                    .or_insert(position);
-                // Any client can call itself Helm, so another user's change never joins an entry.
-                let continues = entries.get(*known).is_some_and(|entry| {
-                    entry[0].operation == item.operation && who(entry[0]) == who(item)
-                });
-                position = if continues { *known } else { position };
-                *known = position;
+            if let Some(id) = operation_id(item).filter(|_| groups) {
+                position = *positions.entry(id).or_insert(position);
             }
             entries.resize_with(entries.len().max(position + 1), Vec::new);
             entries[position].push(item);
@@ -184,48 +167,37 @@ impl Table {
         entries
     }
 
+    /// A row of several changes has the argument that undoes them in the column of the object, which is never shortened.
     fn cells(&self, entry: &[&Change]) -> [String; 7] {
-        let mut row = cells(entry[0], self.is_wide);
+        let first = entry[0];
+        let mut row = cells(first, self.is_wide);
         let [.., namespace, object, intent, change] = &mut row;
-        if let Some(command) = entry[0].event.command.as_ref().filter(|_| entry.len() > 1) {
-            let rows = Vec::from_iter(entry.iter().map(|item| cells(item, false)));
+        if let Some(helm) = &first.operation {
+            *intent = escape(&format!(
+                "Helm {} {} v{}",
+                helm.action, helm.release, helm.version
+            ));
+        }
+        let Some(id) = operation_id(first).filter(|_| entry.len() > 1) else {
+            return row;
+        };
+
+        let is_record = |item: &&&Change| item.operation.as_ref().is_some_and(|it| it.record);
+        let own = entry.iter().filter(|item| !is_record(item));
+        let rows = Vec::from_iter(own.map(|item| cells(item, false)));
+        let parts = rows
+            .iter()
+            .map(|[.., object, _, change]| format!("{object} {change}"));
+        *change = Vec::from_iter(parts).join("; ");
+        *object = escape(&format!("--id {id}"));
+
+        if let Some(helm) = &first.operation {
+            *namespace = escape(&helm.namespace);
+        } else if let Some(command) = &first.event.command {
+            *intent = escape(&command.name);
             if rows.iter().any(|[_, _, _, own, ..]| own != namespace) {
                 "(several)".clone_into(namespace);
             }
-            let parts = Vec::from_iter(
-                rows.iter()
-                    .map(|[.., object, _, change]| format!("{object} {change}")),
-            );
-            // That column is never shortened.
-            (*object, *intent, *change) = (
-                escape(&format!("--id {}", command.id)),
-                escape(&command.name),
-                parts.join("; "),
-            );
-            return row;
-        }
-        let Some(operation) = &entry[0].operation else {
-            return row;
-        };
-        *intent = escape(&format!(
-            "Helm {} {} v{}",
-            operation.action, operation.release, operation.version
-        ));
-        if entry.len() > 1 {
-            let own = entry.iter().filter(|item| {
-                item.key
-                    .as_ref()
-                    .is_some_and(|key| !key.name.starts_with("sh.helm.release.v1."))
-            });
-            let parts = Vec::from_iter(
-                own.map(|item| cells(item, false))
-                    .map(|[.., object, _, change]| format!("{object} {change}")),
-            );
-            (*namespace, *object, *change) = (
-                escape(&operation.namespace),
-                format!("({} changes)", entry.len()),
-                parts.join("; "),
-            );
         }
         row
     }
@@ -252,6 +224,14 @@ impl Table {
             line += GAP;
         }
         shorten(line.trim_end(), self.width.unwrap_or(usize::MAX)) + "\n"
+    }
+}
+
+/// The argument of `reckon undo --id` for the change's operation.
+fn operation_id(item: &Change) -> Option<&str> {
+    match (&item.operation, &item.event.command) {
+        (Some(helm), _) => helm.id.as_deref(),
+        (None, command) => command.as_ref().map(|it| it.id.as_str()),
     }
 }
 
@@ -383,6 +363,35 @@ REVISION   TIME   ACTOR                     OBJECT        INTENT    CHANGE
             |scope, width, items: &[Received<Change>]| Table::new(scope, Some(width)).rows(items);
         assert_eq!(rows(Scope::Namespace, 100, &items()), table);
         assert_eq!(rows(Scope::Cluster, 36, &items()[1..]), stacked);
+    }
+
+    #[test]
+    fn a_row_has_the_argument_that_undoes_it() {
+        let change = |revision: u64, name: &str, id: Option<&str>| -> Received<Change> {
+            let operation = json!({"release": "app", "version": 2, "action": "upgrade", "id": id, "record": name == "record"});
+            crate::commands::message(json!({
+                "revision": revision, "time": "T", "actor": {"kind": "user", "name": "ci"}, "kind": "Secret",
+                "key": {"resource": "secrets", "name": name}, "change": "created", "operation": operation,
+            }))
+        };
+        let items = [
+            change(1, "record", Some("A")),
+            change(2, "a", Some("A")),
+            change(3, "b", Some("B")),
+            change(4, "c", Some("A")),
+            change(5, "d", None),
+            change(6, "e", None),
+        ];
+
+        let expected = "\
+REVISION   TIME   ACTOR   OBJECT     INTENT                CHANGE
+1          T      ci      --id A     Helm upgrade app v2   secret/a created; secret/c created
+3          T      ci      secret/b   Helm upgrade app v2   created
+5          T      ci      secret/d   Helm upgrade app v2   created
+6          T      ci      secret/e   Helm upgrade app v2   created
+";
+        let mut table = Table::new(Scope::Namespace, None).by_operation(true);
+        assert_eq!(table.rows(&items), expected);
     }
 
     #[test]

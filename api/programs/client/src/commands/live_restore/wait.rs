@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use protocol::{Faults, HistoryPage, Key, RepairKind, RestoreRequest, RestoreResult};
-use release_gate::{Obstacle, Repetition, Round, Service, ServiceWatch};
+use release_gate::{Foregone, Obstacle, Repetition, Round, Service, ServiceWatch};
 use tokio::time::{Instant, sleep};
 
 use super::stream;
@@ -57,38 +57,37 @@ pub async fn run(
     }
 
     let mut watch = ServiceWatch::new(request, answer, Duration::from_secs(limit_s));
-    if let Some(verdict) = watch.foregone() {
-        output::line(if verdict == Service::Unknown {
-            "The service is not known to be back, because some objects are unchecked."
-        } else {
-            "The service is not back, because pods still carry the change."
+    if let Some(foregone) = watch.foregone() {
+        output::line(match foregone {
+            Foregone::StalePods => "The service is not back, because pods still carry the change.",
+            Foregone::DeletionsLeft => {
+                "The service is not known to be back, because this was only a part of an operation, and other objects that it deleted are still gone."
+            }
+            Foregone::Unchecked => {
+                "The service is not known to be back, because some objects are unchecked."
+            }
         });
         return Ok(ExitCode::FAILURE);
     }
 
     let namespace = request.namespace.as_deref();
     let query = release_gate::after_undo(answer);
-    let scope = if query.is_empty() {
-        namespace.map(str::to_owned)
+    let subject = if query.is_empty() {
+        Subject::all_in(client, namespace)
     } else {
-        health_watch::scope(client, namespace.unwrap_or("default")).await?
-    };
-    let subject = Subject {
-        client,
-        scope,
-        query,
+        Subject::new(client, namespace, query)
     };
 
     let (round, failures) = poll(&subject, &mut watch).await;
+    let verdict = watch.verdict(&round);
     if let Some(faults) = &round.faults {
-        health_watch::report(faults)?;
+        health_watch::report(faults, verdict == Service::Back)?;
     }
     report(client, &watch.obstacles(&round)).await;
     for failure in failures {
         output::eprint_line(&format!("error: {failure:#}"));
     }
 
-    let verdict = watch.verdict(&round);
     output::line(match verdict {
         Service::Back => health_watch::BACK,
         Service::NotBack => health_watch::NOT_BACK,
@@ -110,7 +109,9 @@ async fn poll(subject: &Subject<'_>, watch: &mut ServiceWatch<'_>) -> (Round, Ve
     loop {
         let mut round = Round::default();
         let mut failures = Vec::new();
-        match subject.faults(&watch.watch).await {
+        let answer = subject.faults(&watch.watch).await;
+        let is_refused = subject.is_refused(&answer);
+        match answer {
             Ok(faults) => round.faults = Some(faults),
             Err(error) => {
                 failures.push(anyhow::Error::from(error).context("failed to read the health"))
@@ -131,7 +132,8 @@ async fn poll(subject: &Subject<'_>, watch: &mut ServiceWatch<'_>) -> (Round, Ve
             }
         }
 
-        let Some(pause) = watch.observe(began.elapsed(), &round) else {
+        let pause = watch.observe(began.elapsed(), &round);
+        let Some(pause) = pause.filter(|_| !is_refused) else {
             return (round, failures);
         };
         // The dry run of a large scope must leave the server time for other work.

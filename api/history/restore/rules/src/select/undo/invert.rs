@@ -324,7 +324,7 @@ impl Inverter<'_> {
                 return Ok(Some(before.clone()));
             }
             (Some(_), None) if !is_edited(&old) => return Ok(Some(current)),
-            (Some(_), None) if self.is_synced_again(&change.key, &later)? => {
+            (Some(_), None) if self.is_synced_again(&change.key, [&old, &now], &later)? => {
                 self.notes
                     .add(&change.key, Reason::Notice(Notice::SyncedAgain));
                 return Ok(Some(current));
@@ -351,9 +351,13 @@ impl Inverter<'_> {
         })
     }
 
-    /// Whether Argo CD or Flux alone has made the present object, and git has all that the deleted one had.
-    fn is_synced_again(&self, key: &Key, later: &Later) -> Read<bool> {
-        if later.is_cut || BEYOND_GIT.contains(&&*key.resource) || self.answers.reverts(key) {
+    /// Whether Argo CD or Flux alone has made the present object, and git has all that the deleted one had. A Service's clients find its
+    /// new cluster IP by its name.
+    fn is_synced_again(&self, key: &Key, [old, now]: [&Value; 2], later: &Later) -> Read<bool> {
+        let has_only_new_address =
+            key.resource == "services" && without_cluster_ips(old) == without_cluster_ips(now);
+        let is_beyond_git = BEYOND_GIT.contains(&&*key.resource) && !has_only_new_address;
+        if later.is_cut || is_beyond_git || self.answers.reverts(key) {
             return Ok(false);
         }
 
@@ -521,6 +525,13 @@ impl Inverter<'_> {
         });
         Some([old?, new?, now?])
     }
+}
+
+fn without_cluster_ips(service: &Value) -> Value {
+    let mut content = content(service);
+    ensure_map(&mut content["spec"])
+        .retain(|field, _| field != "clusterIP" && field != "clusterIPs");
+    content
 }
 
 /// The desired state without what controllers attach to an object.

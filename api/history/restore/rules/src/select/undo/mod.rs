@@ -1,8 +1,8 @@
 //! Undo inverts selected changes and keeps all others. It computes what the changed objects would be without them, and gives that to
 //! the restore's planner as the past, so the same rules and rights apply.
 //!
-//! `select` and `helm` find the changes, `cascade` what their deletions took along, `effects` what else they did, and `invert` the
-//! resulting objects. `conflicts` decides where a later change is in the way.
+//! `select` finds the changes, `part` the rest of their operations, `cascade` what their deletions took along, `effects` what else they
+//! did, and `invert` the resulting objects. `conflicts` decides where a later change is in the way.
 
 mod cascade;
 mod conflicts;
@@ -10,7 +10,7 @@ mod earlier_runs;
 mod effects;
 mod helm;
 mod invert;
-
+mod part;
 mod select;
 
 use crate::answers::Answers;
@@ -55,6 +55,7 @@ pub struct Undo {
     only_fields: Vec<String>,
     /// Whether it is an operation of Helm that has one before it.
     pub(crate) has_earlier_operation: bool,
+    pub(crate) rest: part::Rest,
     warnings: Vec<Note>,
     /// The newest revision that could be selected.
     at: u64,
@@ -98,9 +99,11 @@ impl Undo {
         });
         let first = &tidy(reader, &mut versions, selector, request)?;
         let events = BTreeSet::from_iter(versions.iter().map(|version| version.event.last));
+        let rest = selector.rest(reader, caller, &versions)?;
         let mut undo = Self {
             intent: selector.intent(first.event.last),
-            warnings: Vec::from_iter(selector.rest_of_command(reader, caller, first, &events)?),
+            warnings: rest.warnings.clone(),
+            rest,
             events,
             since: first.event.first - 1,
             cleanup: Cleanup::default(),
@@ -112,7 +115,7 @@ impl Undo {
                 .flat_map(|it| it.only_fields.clone())
                 .collect(),
             has_earlier_operation: matches!(selector, Selector::Release { .. })
-                && !first.record.key.name.ends_with(".v1"),
+                && helm::has_earlier_operation(&versions),
             at,
             changes: BTreeMap::new(),
             cascades: Vec::new(),

@@ -9,22 +9,20 @@ use types::error::StatusError;
 use uuid::Uuid;
 
 use super::helm;
+use super::part::Rest;
 use crate::caller::Caller;
-use crate::notes::Note;
-use crate::reason::{Reason, Warning};
 use past::Read;
+use past::operation::Helm;
 use past::{Reader, Version};
 
 /// The search for a command's requests ends this long before the earliest that it has found.
 const MAX_PAUSE_MS: i64 = 3_600_000;
-/// The revisions on each side of a request that are searched for the rest of its command.
-const NEAR_REVISIONS: u64 = 5_000;
 
 pub type Filter<'a> = Box<dyn Fn(&Version) -> Read<bool> + Send + Sync + 'a>;
 
 pub enum Selector<'a> {
     Revisions(BTreeSet<u64>),
-    /// A request, a restore or a client's command.
+    /// A request, a restore, a client's command or a Helm operation.
     Id(Uuid),
     /// The changes that pass the filter. Without `user`, only those of users.
     Search {
@@ -63,7 +61,10 @@ impl Selector<'_> {
                 .map(|it| of_revision(reader, *it, at))
                 .collect::<Read<Vec<_>>>()?
                 .concat()),
-            Self::Id(id) => of_id(reader, *id, at),
+            Self::Id(id) => match Helm::with_id(reader, *id)? {
+                Some(operation) => helm::writes(reader, caller, &operation, at),
+                None => of_id(reader, *id, at),
+            },
             Self::Search {
                 user,
                 revisions,
@@ -77,42 +78,30 @@ impl Selector<'_> {
                 namespace,
                 name,
                 until,
-            } => helm::last_operation(reader, caller, namespace, name, at.min(until.unwrap_or(at))),
+            } => {
+                let until = at.min(until.unwrap_or(at));
+                match Helm::last_of(reader, namespace, name, until)? {
+                    Some(operation) => helm::writes(reader, caller, &operation, until),
+                    None => Ok(Vec::new()),
+                }
+            }
         }
     }
 
-    /// Mentions the other requests of the command that a selected revision belongs to.
-    pub(super) fn rest_of_command(
+    /// What the selected changes leave of their operations. A search means only what it has found.
+    pub(super) fn rest(
         &self,
         reader: &Reader,
         caller: &dyn Caller,
-        first: &Version,
-        selected: &BTreeSet<u64>,
-    ) -> Read<Option<Note>> {
-        let (Self::Revisions(_), Some(id)) = (self, first.event.command_id()) else {
-            return Ok(None);
-        };
-        let (view, revision) = (reader.view(), first.event.last);
-        let near = revision
-            .saturating_sub(NEAR_REVISIONS)
-            .max(view.retention.horizon() + 1)
-            ..=view.revision.min(revision + NEAR_REVISIONS);
-        let rest = reader.scan_changes(near, |it| {
-            Ok(it.is_edit()
-                && it.event.command_id() == Some(id)
-                && !selected.contains(&it.event.last)
-                && caller.sees(&it.record.key))
-        })?;
-        let Some(other) = rest.last() else {
-            return Ok(None);
-        };
-
-        let warning = Warning::RestOfCommand {
-            other: other.record.key.clone(),
-            more: rest.len() - 1,
-            id,
-        };
-        Ok(Some(Note::new(&first.record.key, Reason::Warning(warning))))
+        selected: &[Version],
+    ) -> Read<Rest> {
+        match self {
+            Self::Search { .. } => Ok(Rest::default()),
+            Self::Id(id) => Rest::of(reader, caller, selected, Some(*id)),
+            // With `until`, an operation may be cut on purpose.
+            Self::Release { until: Some(_), .. } => Ok(Rest::default()),
+            Self::Revisions(_) | Self::Release { .. } => Rest::of(reader, caller, selected, None),
+        }
     }
 }
 
