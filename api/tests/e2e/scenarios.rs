@@ -37,6 +37,12 @@ scenarios! {
     new_pods_without_room_are_no_harm: "undo-scaled-to-zero.sh" with simulated_nodes;
     an_undo_spares_the_ready_pods_of_a_sick_workload: "undo-sick-worker.sh" with simulated_nodes;
     an_undo_leaves_the_records_of_an_earlier_helm_operation: "undo-earlier-helm-operation.sh" with simulated_nodes, needs "helm";
+    the_wait_passes_over_the_pod_of_a_deleted_workload: "undo-an-installation.sh" with simulated_nodes, needs "helm";
+
+    a_part_of_an_uninstall_is_no_success: "helm-uninstalled-controller.sh" with simulated_nodes, needs "helm";
+    why_advises_the_undo_of_a_whole_upgrade: "helm-bad-upgrade.sh" with simulated_nodes, needs "helm";
+    the_row_of_an_upgrade_has_the_argument_that_undoes_it: "helm-row-of-history.sh" with simulated_nodes, needs "helm";
+    a_member_can_run_the_advice_for_an_upgrade: "helm-as-a-member.sh" with simulated_nodes, needs "helm";
 
     history_names_the_holder_of_an_issued_certificate: "certificate-in-history.sh" with simulated_nodes;
     history_shows_the_part_of_a_value_that_changed: "history-shows-the-change.sh" with simulated_nodes;
@@ -104,7 +110,8 @@ fn keep_workloads_keeps_statuses() {
 fn every_script_has_a_test() {
     for file in std::fs::read_dir(format!("{TESTS}/e2e/scenarios")).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
-        let is_library = ["lib.sh", "more.sh", "team.sh", "undo.sh"].contains(&name.as_str());
+        let is_library =
+            ["helm.sh", "lib.sh", "more.sh", "team.sh", "undo.sh"].contains(&name.as_str());
         assert!(
             is_library || include_str!("scenarios.rs").contains(&name),
             "no test runs {name}"

@@ -1,11 +1,13 @@
-//! Generates an application of several tiers, in which `outages` asks `why` and `plan` about faults, and `releases` tests the gate.
-//! `node` decides what works by a model of the programs, which shares no code with the diagnosis. There are no logs to read.
+//! Generates an application of several tiers, in which `outages` asks `why` and `plan` about faults, `operations` asks about Helm's and
+//! kubectl's, and `releases` tests the gate. `node` decides what works by a model of the programs, which shares no code with the diagnosis.
+//! There are no logs to read.
 
 mod application;
 mod faults;
 mod harmless;
 mod neighbours;
 mod node;
+mod operations;
 mod outages;
 mod releases;
 mod responder;

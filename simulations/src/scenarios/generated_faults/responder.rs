@@ -129,7 +129,7 @@ fn undone_by(command: &str) -> Option<u64> {
 }
 
 /// A dry run shows the conflicts and the pods that carry the change. Its undo then reverts the former, and restarts the latter.
-async fn run(stage: &Stage, command: &str) -> Result<(), String> {
+pub async fn run(stage: &Stage, command: &str) -> Result<(), String> {
     if let Some(revision) = undone_by(command) {
         let is_dry_run = command.ends_with(" --dry-run");
         let restart = is_dry_run || command.ends_with(" --restart");
