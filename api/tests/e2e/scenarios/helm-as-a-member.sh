@@ -3,7 +3,9 @@
 . "$(dirname "$0")/helm.sh"
 
 reckon kubeconfig --user ann --ttl 1h >"$HOME/ann"
-kubectl create rolebinding ann --clusterrole admin --user ann
+for role in admin reckon:restorer reckon:secret-history; do
+    kubectl create rolebinding "$role" --clusterrole "$role" --user ann
+done
 as_ann() { KUBECONFIG=$HOME/ann "$@"; }
 
 deploy app application app:1 url linux

@@ -18,10 +18,11 @@ first=("${argument[@]}")
 run 0 undo "$(reckon history secret/app -o json | jq '[.items[].revision] | max')" --dry-run
 says "only a part of Helm upgrade app v2, .*; to undo all of it: reckon undo ${first[*]}"
 
+selected() { reckon undo "${first[@]}" --dry-run -o json | jq -c .undone; }
+before=$(selected)
 run 0 undo "${first[@]}" --yes
 await 'app:1 {"url":"x"} app:1 1' application_state
 
 # Helm gives the next upgrade the same number.
 deploy app application app:1 address linux
-run 0 undo "${first[@]}" --yes --conflicts keep --keep secret/sh.helm.release.v1.app.v2 --keep secret/sh.helm.release.v1.app.v1
-await 'app:1 {"address":"x"} app:1 2' application_state
+[ "$(selected)" = "$before" ] || wrong "the id selected $before, and now selects $(selected)"

@@ -8,9 +8,11 @@ use admission::Random;
 use admission::plugins::Chain;
 use admission::write::{Environment, Origin, Overlay, Transaction, Write};
 use eventstore::{Actor, Command, Facts, Intent, Key};
+use gitops::Links;
 use kinds::catalog::Catalog;
 use kinds::kind::Kind;
-use past::{Bounds, History, Moment};
+use past::operation::Operations;
+use past::{Bounds, History, Moment, Reader};
 use protocol::RestoreResult;
 use restore_rules::definitions::RestoreCatalog;
 use serde_json::{Value, json};
@@ -228,6 +230,10 @@ impl Cluster {
                 self.variables
                     .insert(format!("${rest}"), self.history.view().revision.to_string()),
             ),
+            "operation" => {
+                let id = self.newest_operation().to_string();
+                self.variables.insert(format!("${rest}"), id);
+            }
             "meanwhile" => self.meanwhile.push(rest.to_owned()),
             "bound" => self.bounds.versions = second.parse().unwrap(),
             "forbid" => self.caller.forbidden = Some(second.to_owned()),
@@ -278,6 +284,13 @@ impl Cluster {
             who => self.write(who, second, third, yaml(tail)),
         }
         Vec::new()
+    }
+
+    fn newest_operation(&self) -> Uuid {
+        let reader = Reader::new(self.history.clone());
+        let write = &reader.changes_at(reader.view().revision).unwrap()[0];
+        let operation = Operations::new(&reader).of(write, &Links::new(&reader));
+        operation.unwrap().id().unwrap()
     }
 
     fn write(&mut self, who: &str, verb: &str, name: &str, patch: Value) {

@@ -6,6 +6,7 @@
 //! | `WHO VERB KIND/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `foreground` and `orphan` (its other policies), `remove` (no grace period) or `find` (as an import does) |
 //! | `define GROUP KIND SCOPE`, `bind CLAIM VOLUME [YAML]` | a definition; a claim with a built-in or, if it is named `csi`, another volume |
 //! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
+//! | `operation NAME` | `$NAME` becomes the id of the newest write's operation |
 //! | `run YAML`, `yes`, `no`, `cure`, `afterwards` | a request for the namespace `default`; the last result's first answer, its cures, or its command for after git |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
@@ -49,6 +50,7 @@ fn check(name: &str, fails_reads: bool) {
             Some(title) => {
                 let new = cluster.insert(cluster::Cluster::new(eventstore::MAX_SUPPORTED_VERSION));
                 new.is_mirror = title.starts_with("A mirror");
+                new.caller.is_on_mirror = new.is_mirror;
                 new.history.faults.enable(fails_reads);
             }
             None if line.is_empty() || line.starts_with('#') => {}
@@ -95,6 +97,7 @@ fn each_failed_read_fails_its_request() {
 
 scripts!(
     selection,
+    operations,
     live_state,
     programs,
     identity,

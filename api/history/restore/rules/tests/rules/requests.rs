@@ -34,6 +34,14 @@ pub fn short(text: &str) -> String {
 }
 
 fn selector(asked: &UndoSelection) -> Selector<'_> {
+    if let Some(name) = &asked.release {
+        return Selector::Release {
+            namespace: "default".to_owned(),
+            name: name.clone(),
+            until: None,
+        };
+    }
+
     match (asked.id, &asked.since) {
         (Some(id), _) => Selector::Id(id),
         (_, Some(since)) => Selector::Search {
@@ -111,6 +119,7 @@ impl Cluster {
             let afterwards = entry.afterwards.iter();
             lines.extend(afterwards.map(|it| format!("afterwards: {}", it.command)));
         }
+        lines.extend(result.part.iter().map(|it| format!("part: {}", json!(it))));
         lines.push(format!("exit {}", result.exit_code));
         lines.iter().map(|it| short(it)).collect()
     }
