@@ -74,6 +74,6 @@ pub struct ManagedCause {
     pub time: String,
     /// Its author.
     pub actor: Actor,
-    /// The manager, or for a drift the object.
+    /// The manager, its source or an object with its values; for a drift, the object that drifted.
     pub key: Key,
 }

@@ -26,7 +26,17 @@ pub(crate) trait Adapter: Sync {
     /// The objects in the manager's status.
     fn listed(&self, manager: &Manager) -> Vec<Listed>;
 
-    /// Whether the manager's own records have the object.
+    /// The keys under which Helm may have records of the manager's release. `lists` knows these objects, and `listed` does not.
+    fn records(&self, _manager: &Manager) -> Vec<Key> {
+        Vec::new()
+    }
+
+    /// The other objects that say what it applies.
+    fn inputs(&self, _manager: &Manager) -> Vec<Key> {
+        Vec::new()
+    }
+
+    /// Whether the manager's status has the object.
     fn lists(&self, manager: &Manager, object: &Value) -> bool;
 
     /// Whether its source had the object when it last looked.
@@ -52,13 +62,23 @@ pub(crate) trait Adapter: Sync {
     /// What it last synced with success.
     fn synced(&self, manager: &Manager, lookup: Lookup) -> Vec<Source>;
 
-    /// Why it would not sync by itself if the cluster deviated now. None: it would.
+    /// Why it might not sync by itself if the cluster deviated now. None: it will.
     fn pause(&self, manager: &Manager, lookup: Lookup, now: Time) -> Option<Pause>;
+
+    /// The manager above a suspended one that will resume it.
+    fn resumed_by(&self, _manager: &Manager, _lookup: Lookup) -> Option<Key> {
+        None
+    }
+
+    /// Whether a sync removes the fields of this entry of `managedFields`, which is another client's.
+    fn takes_over(&self, _manager: &Manager, _entry: &Value) -> bool {
+        false
+    }
 
     /// Whether a sync corrects this deviation of the object.
     fn corrects(&self, manager: &Manager, object: &Value, deviation: Deviation) -> bool;
 
-    /// The fields of the object, as JSON pointers, whose differences the manager is told to ignore.
+    /// The fields of the object, as JSON pointers, whose differences the manager is told to ignore. A rule that is not understood gives none.
     fn ignored(&self, manager: &Manager, object: &Value) -> Vec<String>;
 
     /// Whether the manager's deletion takes the object along.
@@ -121,9 +141,17 @@ pub enum Pause {
     /// It syncs only when somebody tells it to.
     Manual,
     SyncWindow,
-    UnableToSync,
+    /// It did not apply its objects at its last attempt, is not syncing, and knows no newer revision. It may succeed at any time.
+    LastAttemptFailed,
     /// It does not heal, and has synced all that it knows of.
     NextCommit,
+}
+
+impl Pause {
+    /// Whether the manager would not even apply a new revision, or an edit of its spec.
+    pub fn is_hold(self) -> bool {
+        matches!(self, Self::Suspended | Self::Manual | Self::SyncWindow)
+    }
 }
 
 pub(crate) fn group_of(object: &Value) -> &str {

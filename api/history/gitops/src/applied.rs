@@ -1,4 +1,4 @@
-//! Whether a change of an object touches a field that its manager applies. A tool leaves all other fields alone.
+//! Whether a change of an object touches a field that its manager applies, or one that it removes, as Flux does with kubectl's.
 
 use past::desired::{LAST_APPLIED, desired_state};
 use serde_json::Value;
@@ -39,6 +39,14 @@ pub(crate) fn deviates(
         present: &compared(present),
         target: &compared(target),
     };
+
+    let mut foreign = items(&target["metadata"]["managedFields"]).iter();
+    let is_removed = |entry: &Value| {
+        manager.adapter.takes_over(manager, entry) && sides.deviates_in_fields(&entry["fieldsV1"])
+    };
+    if foreign.any(is_removed) {
+        return true;
+    }
 
     let manifests = Vec::from_iter([written, target].into_iter().filter_map(last_applied));
     if !manifests.is_empty() {

@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use eventstore::{Actor, Certainty, Intent, Key, Object, Text};
+use past::operation::HelmRecord;
 use past::{Read, Reader, SERVICE_ACCOUNT, Version, owners, retained};
 use serde_json::Value;
 
 use crate::adapter::{Adapter, Listed, Name};
 use crate::argo::{self, APPLICATIONS, PROJECTS, SETS};
+use crate::flux::{Flux, RELEASES};
 use crate::manager::Manager;
 use crate::origin::{self, Origin, Sync};
 use crate::source::Source;
@@ -23,8 +25,8 @@ use crate::versions::Versions;
 const MAX_DEPTH: usize = 8;
 /// The versions of a manager on either side of a write that are searched for the object, and for a report by the writer.
 const MAX_NEARBY: usize = 32;
-/// The Applications that are searched for one that lists a Secret.
-const MAX_APPLICATIONS: usize = 10_000;
+/// The managers that are searched for one that lists a Secret.
+const MAX_MANAGERS: usize = 10_000;
 
 /// A write, and the manager that it belongs to.
 #[derive(Clone)]
@@ -72,6 +74,14 @@ impl Link {
         self.chain().last().unwrap_or(self)
     }
 
+    /// The origin, if that is an edit of another object than the manager, such as its GitRepository.
+    pub fn edit_of_input(&self) -> Option<&Version> {
+        match &self.origin {
+            Origin::Edit(edit) if edit.record.key != self.key => Some(edit),
+            _ => None,
+        }
+    }
+
     /// False if only the manager's name is known.
     pub fn is_checked(&self) -> bool {
         self.manager.is_some()
@@ -86,8 +96,8 @@ pub struct Links {
     syncs: RefCell<BTreeMap<(Key, u64), Arc<Sync>>>,
     /// The managers and users of which the user is known to report that manager's status.
     reporters: RefCell<BTreeSet<(Key, Text)>>,
-    /// The Application that the last checked link led to.
-    last_application: RefCell<Option<Key>>,
+    /// The manager that the last checked link led to.
+    last_manager: RefCell<Option<Key>>,
 }
 
 /// Argo CD as the present cluster has it.
@@ -103,7 +113,7 @@ impl Links {
             installations: OnceCell::new(),
             syncs: RefCell::default(),
             reporters: RefCell::default(),
-            last_application: RefCell::default(),
+            last_manager: RefCell::default(),
         }
     }
 
@@ -112,7 +122,7 @@ impl Links {
         if write.event.intent == Intent::Status || write.is_baseline() || write.is_restore() {
             return false;
         }
-        is_application_deletion(write) || ADAPTERS.iter().any(|it| may_be_by(*it, write))
+        is_application_deletion(write) || ADAPTERS.iter().any(|it| may_be_for(*it, write))
     }
 
     /// The link of a write. None if it has none, or if the check fails.
@@ -192,7 +202,7 @@ impl Links {
         let mut unknown = None;
         for adapter in ADAPTERS
             .into_iter()
-            .filter(|it| may_be_by(*it, write.version))
+            .filter(|it| may_be_for(*it, write.version))
         {
             for name in adapter.names(write.object(), &self.installations().label_keys) {
                 match self.check_name(&name, write)? {
@@ -203,11 +213,7 @@ impl Links {
             }
         }
 
-        if write.version.record.key.resource == "secrets" && may_be_by(&argo::ArgoCd, write.version)
-        {
-            return Ok(self.of_secret(write)?.or(unknown));
-        }
-        Ok(unknown)
+        Ok(self.of_secret(write)?.or(unknown))
     }
 
     fn check_name(&self, name: &Name, write: &Write) -> Read<Option<Link>> {
@@ -247,9 +253,7 @@ impl Links {
             return Ok(None);
         }
 
-        if manager.key.resource == APPLICATIONS {
-            self.last_application.replace(Some(manager.key.clone()));
-        }
+        self.last_manager.replace(Some(manager.key.clone()));
         // A sync that was running when the deletion began may still apply objects.
         if manager.is_terminating && !(manager.is_syncing() && write.version.is_alive()) {
             let origin = origin::of_deletion(&self.versions.reader, manager)?;
@@ -317,23 +321,38 @@ impl Links {
         )))
     }
 
-    /// A Secret's annotations are encrypted or not recorded, so its Application is the one that passes the check.
+    /// A Secret's annotations are encrypted or not recorded, and Helm's record names no HelmRelease.
     fn of_secret(&self, write: &Write) -> Read<Option<Link>> {
-        let last = self.last_application.borrow().clone();
-        if let Some(key) = last
+        let key = &write.version.record.key;
+        if key.resource != "secrets" {
+            return Ok(None);
+        }
+
+        if HelmRecord::of(key).is_some() && may_be_for(&Flux, write.version) {
+            return self.search(RELEASES, &key.namespace, write);
+        }
+        if may_be_for(&argo::ArgoCd, write.version) {
+            return self.search(APPLICATIONS, &key.name, write);
+        }
+        Ok(None)
+    }
+
+    /// The link to the manager that passes the check, among those of a resource whose JSON has the text `part`.
+    fn search(&self, resource: &str, part: &str, write: &Write) -> Read<Option<Link>> {
+        let last = self.last_manager.borrow().clone();
+        if let Some(key) = last.filter(|it| it.resource == resource)
             && let Some(manager) = retained(self.versions.during(&key, write.version))?.flatten()
             && let Some(link) = self.check(&manager, write)?
         {
             return Ok(Some(link));
         }
 
-        let record = &write.version.record;
         let reader = &self.versions.reader;
-        let all = Key::new(APPLICATIONS, "", "");
-        let then = retained(reader.list_at(&all, record.revision, MAX_APPLICATIONS))?;
+        let all = Key::new(resource, "", "");
+        let then = retained(reader.list_at(&all, write.version.record.revision, MAX_MANAGERS))?;
         let now = reader.view();
-        let all = then.iter().flatten().chain(now.list(APPLICATIONS, None));
-        let naming = all.filter(|it| past::desired::contains(it, &record.key.name));
+        let all = then.iter().flatten().chain(now.list(resource, None));
+        let naming = all.filter(|it| past::desired::contains(it, part));
 
         for key in BTreeSet::from_iter(naming.map(|it| &it.key)) {
             if let Some(manager) = retained(self.versions.during(key, write.version))?.flatten()
@@ -345,7 +364,7 @@ impl Links {
         Ok(None)
     }
 
-    /// Whether `wanted` passes this version of a working manager, one since just before the work began, or one until just after its end.
+    /// Whether `wanted` passes this version of a working manager, one since just before the work began, or one until its result is reported.
     fn any_nearby(
         &self,
         manager: &Arc<Manager>,
@@ -377,11 +396,13 @@ impl Links {
             let Some(next) = self.versions.next(&later)? else {
                 break;
             };
+            // Flux reports the end in its conditions, and then its inventory in another write of the status.
+            let is_rest_of_report = !is_working(&next) && next.generation() == later.generation();
+            if !is_working(&later) && !is_rest_of_report {
+                break;
+            }
             if wanted(&next) {
                 return Ok(true);
-            }
-            if !is_working(&next) {
-                break;
             }
             later = next;
         }
@@ -399,8 +420,11 @@ impl Links {
         }
 
         let reader = &self.versions.reader;
+        // Without the controller's client name, the user is the only evidence, and must be certain.
+        let has_client = may_be_by(manager.adapter, write);
         let is_report = |it: &Version| {
-            may_be_by(manager.adapter, it) && authenticated(it).is_none_or(|other| other == user)
+            may_be_by(manager.adapter, it)
+                && authenticated(it).map_or(has_client, |other| other == user)
         };
         let mut is_found = false;
         for version in reader
@@ -528,8 +552,15 @@ fn may_be_by(adapter: &dyn Adapter, write: &Version) -> bool {
     is_anonymous || is_by(adapter, write)
 }
 
+/// Whether the write is worth the check. A deletion has no field manager, and Helm's library sends no client name.
+fn may_be_for(adapter: &dyn Adapter, write: &Version) -> bool {
+    let is_deletion_by_account =
+        !write.is_alive() && write.is_by_service_account() && authenticated(write).is_some();
+    is_deletion_by_account || may_be_by(adapter, write)
+}
+
 /// The user who sent the request, before any impersonation. None if that is not certain.
-fn authenticated(write: &Version) -> Option<Text> {
+pub(crate) fn authenticated(write: &Version) -> Option<Text> {
     if matches!(&write.event.actor, Actor::Mirrored(it) if it.certainty != Certainty::Exact) {
         return None;
     }

@@ -32,7 +32,17 @@ impl Manager {
         self.adapter.listed(self)
     }
 
-    /// Whether its own records have the object.
+    /// The keys under which Helm may have records of its release.
+    pub fn records(&self) -> Vec<Key> {
+        self.adapter.records(self)
+    }
+
+    /// The other objects that say what it applies: its source, and those with its values.
+    pub fn inputs(&self) -> Vec<Key> {
+        self.adapter.inputs(self)
+    }
+
+    /// Whether its status has the object.
     pub fn lists(&self, object: &Value) -> bool {
         self.adapter.lists(self, object)
     }
@@ -66,9 +76,14 @@ impl Manager {
         self.adapter.attempted(self, lookup)
     }
 
-    /// Why it would not sync by itself if the cluster deviated now. None: it would.
+    /// Why it might not sync by itself if the cluster deviated now. None: it will.
     pub fn pause(&self, lookup: Lookup, now: Time) -> Option<Pause> {
         self.adapter.pause(self, lookup, now)
+    }
+
+    /// The Kustomization that will resume it, if it is suspended in a way that does not last.
+    pub fn resumed_by(&self, lookup: Lookup) -> Option<Key> {
+        self.adapter.resumed_by(self, lookup)
     }
 
     /// Whether a sync corrects this deviation of the object.
@@ -84,6 +99,10 @@ impl Manager {
     /// Whether its deletion takes the object along.
     pub fn takes_along(&self, object: &Value) -> bool {
         self.adapter.takes_along(self, object)
+    }
+
+    pub(crate) fn generation(&self) -> &Value {
+        &self.value["metadata"]["generation"]
     }
 
     pub(crate) fn spec(&self) -> &Value {

@@ -1,4 +1,4 @@
-//! What made a manager write: a commit, an edit or deletion of the manager, or a drift of the object.
+//! What made a manager write: a commit, an edit of the manager or of one of its inputs, its deletion, or a drift of the object.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use past::diff::full_diff;
 use past::{Read, Reader, Version, retained};
 use serde_json::Value;
 
-use crate::link::{Write, is_by};
+use crate::inputs;
+use crate::link::{Write, authenticated, is_by};
 use crate::manager::Manager;
 use crate::source::Source;
 use crate::versions::Versions;
@@ -22,7 +23,7 @@ const MAX_REACTION_MS: i64 = 60_000;
 pub enum Origin {
     /// A source has another revision than in the sync before.
     Commit,
-    /// This change of the manager's spec, or its creation.
+    /// This change of the manager's spec or of one of its inputs, or the creation of either.
     Edit(Version),
     /// The start of the manager's deletion.
     Deletion(Version),
@@ -106,7 +107,27 @@ impl Sync {
             }
             newer = older;
         }
+
+        sync.take_in_inputs(versions, manager)?;
         Ok(sync)
+    }
+
+    /// A manager reads its inputs when a sync begins. An edit of its own spec comes first.
+    fn take_in_inputs(&mut self, versions: &Versions, manager: &Manager) -> Read<()> {
+        let keys = manager.inputs();
+        if keys.is_empty() || self.target_edit.is_some() {
+            return Ok(());
+        }
+
+        let after = start_of_sync_before(versions, &manager.key, self.start)?;
+        match inputs::newest_edit(&versions.reader, &keys, after, self.start)? {
+            // A source that was created again does not explain a new revision.
+            Some(creation) if creation.record.before == 0 => {
+                self.policy_edit.get_or_insert(creation);
+            }
+            edit => self.target_edit = edit,
+        }
+        Ok(())
     }
 
     /// An ApplicationSet records no syncs, so each write is one, unless it follows from an edit.
@@ -180,6 +201,24 @@ enum Period {
     SyncBefore,
 }
 
+/// Without such a sync, the oldest revision of the manager that the search reaches.
+fn start_of_sync_before(versions: &Versions, manager: &Key, start: u64) -> Read<u64> {
+    let mut revision = start;
+    let mut is_inside = false;
+    for _ in 0..MAX_VERSIONS {
+        let Some(older) = retained(versions.at(manager, revision - 1))?.flatten() else {
+            break;
+        };
+        if is_inside && !older.is_syncing() {
+            break;
+        }
+
+        is_inside = older.is_syncing();
+        revision = older.revision;
+    }
+    Ok(revision)
+}
+
 /// A sync that is started by hand may name a branch, and get its commit only with its result.
 fn attempted(versions: &Versions, manager: &Arc<Manager>) -> Read<Vec<Source>> {
     let mut current = manager.clone();
@@ -247,7 +286,7 @@ pub(crate) fn of_deletion(reader: &Reader, manager: &Manager) -> Read<Origin> {
 fn drift(reader: &Reader, manager: &Manager, sync: &Sync, write: &Write) -> Read<Option<Version>> {
     let record = &write.version.record;
     let Some(before) = &write.before else {
-        return foreign_deletion(reader, manager, &record.key, record.revision);
+        return foreign_deletion(reader, manager, write.version, &record.key, record.revision);
     };
     let Some(after) = write.after.as_ref().filter(|_| write.version.is_alive()) else {
         return restored_object(reader, manager, sync, write);
@@ -297,18 +336,24 @@ fn is_by_deployment_controller(version: &Version) -> bool {
 fn foreign_deletion(
     reader: &Reader,
     manager: &Manager,
+    creation: &Version,
     key: &Key,
-    creation: u64,
+    before: u64,
 ) -> Read<Option<Version>> {
     let mut start = None;
-    for version in reader.changes(key, 0, creation - 1).take(MAX_VERSIONS) {
+    for version in reader.changes(key, 0, before - 1).take(MAX_VERSIONS) {
         let version = version?;
         if version.is_alive() {
             break;
         }
         start = Some(version);
     }
-    let Some(start) = start.filter(|it| !is_by(manager.adapter, it)) else {
+    // Helm's library deletes without a client name.
+    let controller = authenticated(creation).filter(|_| creation.is_by_service_account());
+    let is_own = |it: &Version| {
+        is_by(manager.adapter, it) || controller.is_some() && authenticated(it) == controller
+    };
+    let Some(start) = start.filter(|it| !is_own(it)) else {
         return Ok(None);
     };
 
@@ -329,7 +374,8 @@ fn foreign_deletion(
     }
 
     if was_emptied && start.identity().is_none() {
-        return foreign_deletion(reader, manager, &namespace, start.record.revision + 1);
+        let before = start.record.revision + 1;
+        return foreign_deletion(reader, manager, creation, &namespace, before);
     }
     Ok(Some(start))
 }

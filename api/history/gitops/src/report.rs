@@ -5,6 +5,7 @@ use past::Version;
 use protocol::{Actor, ManagedBy, ManagedCause, ManagedReason, SyncedSource};
 
 use crate::adapter::Pause;
+use crate::flux::{self, RELEASES};
 use crate::link::{Link, Unknown, Work};
 use crate::origin::Origin;
 use crate::source::{Source, SourceKind, short};
@@ -47,16 +48,15 @@ pub fn managed_by(link: &Link, audience: &dyn Audience) -> ManagedBy {
         if !current.sources.is_empty() {
             report.sources = current.sources.iter().map(synced_source).collect();
         }
-        let Some(above) = &current.above else {
+        let is_hidden = |it: &Version| !audience.reads(&it.record.key, it.record.revision);
+        let has_hidden_input = current.edit_of_input().is_some_and(is_hidden);
+        let Some(above) = current.above.as_ref().filter(|_| !has_hidden_input) else {
             add_origin(&mut report, current, audience);
             return report;
         };
         report.through.push((&above.key).into());
-        report.text += &format!(
-            ", {} by {}",
-            participle(&current.origin),
-            name(above.kind, &above.key)
-        );
+        let change = change(current, audience);
+        report.text += &format!(", {change} by {}", name(above.kind, &above.key));
         current = above;
     }
 }
@@ -90,11 +90,11 @@ fn add_origin(report: &mut ManagedBy, link: &Link, audience: &dyn Audience) {
     report.text += &match &link.origin {
         Origin::Commit => format!(", which synced {}", sources(&link.sources)),
         Origin::Drift(_) => format!(", which took back the change{by}"),
-        Origin::Edit(_) if link.sources.is_empty() => format!(", {}{by}", participle(&link.origin)),
+        Origin::Edit(_) if link.sources.is_empty() => format!(", {}{by}", change(link, audience)),
         Origin::Edit(_) => {
             format!(
                 ", {}{by}, which synced {}",
-                participle(&link.origin),
+                change(link, audience),
                 sources(&link.sources)
             )
         }
@@ -147,11 +147,28 @@ pub fn pause(pause: Pause) -> &'static str {
         Pause::Suspended => "is suspended, and may take this back when it is resumed",
         Pause::Manual => "does not sync by itself, and may take this back with its next sync",
         Pause::SyncWindow => "is held by a sync window, and may take this back when that ends",
-        Pause::UnableToSync => "is unable to sync, and may take this back when it can",
+        Pause::LastAttemptFailed => {
+            "failed at its last attempt, and may take this back with its next"
+        }
         Pause::NextCommit => {
             "does not heal, and may take this back with the next commit or version"
         }
     }
+}
+
+/// Why a manager that kubectl has suspended is not held, and what would hold it.
+pub fn resumed(manager: &Key, parent: &Key) -> String {
+    let kind = if manager.resource == RELEASES {
+        "helmrelease"
+    } else {
+        "kustomization"
+    };
+    format!(
+        "{} removes a suspend that kubectl has set, so use `flux suspend {kind} {} -n {}`",
+        name("Kustomization", parent),
+        manager.name,
+        manager.namespace
+    )
 }
 
 pub fn synced_source(source: &Source) -> SyncedSource {
@@ -189,9 +206,24 @@ fn source(source: &Source) -> String {
     text
 }
 
+/// `edited`, or `whose GitRepository flux-system/shop was edited`. It follows the manager's name.
+fn change(link: &Link, audience: &dyn Audience) -> String {
+    let Some(edit) = link.edit_of_input() else {
+        return participle(&link.origin).to_owned();
+    };
+    let key = &edit.record.key;
+    let kind = flux::input_kind(&key.resource);
+
+    match kind.filter(|_| audience.reads(key, edit.record.revision)) {
+        Some(kind) => format!("whose {} was {}", name(kind, key), participle(&link.origin)),
+        None => "edited in an object that you may not read".to_owned(),
+    }
+}
+
 fn participle(origin: &Origin) -> &'static str {
     match origin {
         Origin::Deletion(_) => "deleted",
+        Origin::Edit(change) if !change.is_alive() => "deleted",
         Origin::Edit(change) if change.record.before == 0 => "created",
         Origin::Edit(_) | Origin::Commit | Origin::Drift(_) | Origin::Unknown => "edited",
     }

@@ -1,7 +1,7 @@
 //! What takes back a manager's change: a step in git, or the undo of the person's change that led to it.
 
 use eventstore::Key;
-use gitops::{Deviation, Link, Manager, Origin, Pause, Work, report};
+use gitops::{Deviation, Link, Lookup, Manager, Origin, Pause, Work, report};
 use past::Version;
 use protocol::{GitRepair, UnseenReason};
 
@@ -101,11 +101,13 @@ fn before_undo(scene: Scene, managed: &Managed) -> Option<Managed> {
     Managed::of_write(reader, &undone)
 }
 
-/// The nearest manager of the chain that the caller may not read, or of which only the name is known.
+/// The nearest manager of the chain of which only the name is known, or that the caller may not read, with its edited input.
 fn first_unknown<'a>(scene: Scene, managed: &'a Managed) -> Option<&'a Link> {
+    let is_hidden = |it: &Version| !scene.reader.may_see(&it.record.key, it.record.revision);
     managed.link.chain().find(|link| {
         let manager = link.manager.as_ref();
         manager.is_none_or(|it| !scene.reader.may_see(&link.key, it.revision))
+            || link.edit_of_input().is_some_and(is_hidden)
     })
 }
 
@@ -143,6 +145,7 @@ fn in_git(scene: Scene, managed: &Managed) -> Remedy {
 
     let top = managed.link.top();
     let mut remedy = in_source(top, undo, warning);
+    remedy.caveat = lost_hold(scene, &step.link.key);
     if let Some(git) = &mut remedy.git {
         git.afterwards = deletion(scene, managed).map(undo_command);
         if matches!(top.origin, Origin::Commit) {
@@ -184,10 +187,17 @@ fn needs_sync(scene: Scene, managed: &Managed) -> Option<String> {
     }
 
     let pause = pause(scene, &present(scene, &link.key)?)?;
-    (pause != Pause::NextCommit).then(|| {
+    pause.is_hold().then(|| {
         let name = name(link);
         format!("{name} does not sync by itself now, so sync it after the undo")
     })
+}
+
+/// For a manager that kubectl has suspended in vain.
+fn lost_hold(scene: Scene, key: &Key) -> Option<String> {
+    let manager = present(scene, key)?;
+    let parent = with_lookup(scene, |lookup| manager.resumed_by(lookup))?;
+    Some(report::resumed(key, &parent))
 }
 
 fn present(scene: Scene, key: &Key) -> Option<Manager> {
@@ -195,11 +205,14 @@ fn present(scene: Scene, key: &Key) -> Option<Manager> {
     Manager::new(&object.stored)
 }
 
-/// The caller may read the manager, whose state includes its project's sync windows.
 fn pause(scene: Scene, manager: &Manager) -> Option<Pause> {
+    with_lookup(scene, |lookup| manager.pause(lookup, scene.time))
+}
+
+/// The caller may read the manager, whose state includes its project's sync windows, its source and its parent.
+fn with_lookup<T>(scene: Scene, ask: impl FnOnce(Lookup) -> T) -> T {
     let past = scene.reader.past.renewed();
-    let lookup = |key: &Key| Some(past.object(key, scene.at).ok()??.to_value());
-    manager.pause(&lookup, scene.time)
+    ask(&|key: &Key| Some(past.object(key, scene.at).ok()??.to_value()))
 }
 
 /// A deletion that a sync of the chain made, the topmost first. Its undo brings back all that this sync deleted.

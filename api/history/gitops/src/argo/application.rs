@@ -78,17 +78,18 @@ pub(super) fn pause(application: &Manager, lookup: Lookup, now: Time) -> Option<
         return Some(Pause::SyncWindow);
     }
 
+    // After an error, the status has no revision that could be untried.
     let has_error = |it: &Value| ERRORS.contains(&text(&it["type"]));
-    if conditions(application).iter().any(has_error) {
-        return Some(Pause::UnableToSync);
+    let has_tried = has_tried_newest(application);
+    let has_failed = conditions(application).iter().any(has_error)
+        || has_tried && ["Failed", "Error"].contains(&text(&operation_state(application)["phase"]));
+    if has_failed {
+        return (!is_syncing(application)).then_some(Pause::LastAttemptFailed);
     }
 
     // A revision that it has not tried yet is synced at the first deviation, even without `selfHeal`.
-    if !has_tried_newest(application) {
+    if !has_tried {
         return None;
-    }
-    if ["Failed", "Error"].contains(&text(&operation_state(application)["phase"])) {
-        return Some(Pause::UnableToSync);
     }
     (automated["selfHeal"] != true).then_some(Pause::NextCommit)
 }

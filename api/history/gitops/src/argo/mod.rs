@@ -1,6 +1,8 @@
-//! The adapter for Argo CD. `application` and `set` read its two kinds of manager, and `windows` a project's sync windows.
+//! The adapter for Argo CD. `application` and `set` read its two kinds of manager, `ignored` their ignored differences,
+//! and `windows` a project's sync windows.
 
 mod application;
+mod ignored;
 mod set;
 mod windows;
 
@@ -144,26 +146,7 @@ impl Adapter for ArgoCd {
     }
 
     fn ignored(&self, manager: &Manager, object: &Value) -> Vec<String> {
-        let spec = manager.spec();
-        let is_about_object = |rule: &&Value| {
-            let agrees = |field: &str, value: &str| ["", "*", value].contains(&text(&rule[field]));
-            agrees("group", group_of(object))
-                && agrees("kind", text(&object["kind"]))
-                && agrees("name", text(&object["metadata"]["name"]))
-                && agrees("namespace", text(&object["metadata"]["namespace"]))
-        };
-        let rules = items(&spec["ignoreDifferences"]).iter();
-        let rules = rules.chain(items(&spec["ignoreApplicationDifferences"]));
-
-        let mut pointers = Vec::new();
-        for rule in rules.filter(is_about_object) {
-            let plain = items(&rule["jsonPointers"]).iter();
-            pointers.extend(plain.map(|it| text(it).to_owned()));
-            // An expression that is more than a path of names gives a pointer to nothing.
-            let expressions = items(&rule["jqPathExpressions"]).iter();
-            pointers.extend(expressions.map(|it| text(it).replace('.', "/")));
-        }
-        pointers
+        ignored::pointers(manager, object)
     }
 
     fn takes_along(&self, manager: &Manager, object: &Value) -> bool {

@@ -21,11 +21,11 @@ pub(super) fn listed(set: &Manager) -> Vec<Listed> {
 }
 
 pub(super) fn pause(set: &Manager) -> Option<Pause> {
-    let has_failed = |it: &Value| it["type"] == "ParametersGenerated" && it["status"] == "False";
+    let has_failed = |it: &Value| it["type"] == "ErrorOccurred" && it["status"] == "True";
     conditions(set)
         .iter()
         .any(has_failed)
-        .then_some(Pause::UnableToSync)
+        .then_some(Pause::LastAttemptFailed)
 }
 
 pub(super) fn corrects(set: &Manager, deviation: Deviation) -> bool {

@@ -14,28 +14,28 @@ use crate::manager::Manager;
 /// The minutes before now in which a window's start is searched for.
 const MAX_MINUTES: i64 = 366 * 24 * 60;
 
-/// Whether an automated sync is forbidden: a `deny` window is open, or there are `allow` windows and none is open.
+/// Whether an automated sync is forbidden: a `deny` window is open, or there are `allow` windows and none is open. A window that is
+/// not understood forbids nothing.
 pub(super) fn forbid(project: &Value, application: &Manager, now: Time) -> bool {
     let mut has_allow = false;
     let mut is_allowed = false;
     for window in items(&project["spec"]["syncWindows"]) {
-        if !covers(window, application) {
-            continue;
-        }
-
-        // Argo CD does not sync under a window that it cannot read.
-        let Some(is_open) = is_open(window, now) else {
-            return true;
-        };
-        if window["kind"] == "deny" && is_open {
+        let is_covered = covers(window, application);
+        if window["kind"] == "deny" && is_covered && is_open(window, now) == Some(true) {
             return true;
         }
-        if window["kind"] == "allow" {
-            has_allow = true;
-            is_allowed |= is_open;
+        if window["kind"] == "allow" && (is_covered || has_alternatives(window)) {
+            has_allow |= is_covered;
+            is_allowed |= is_open(window, now) != Some(false);
         }
     }
     has_allow && !is_allowed
+}
+
+/// A pattern such as `{a,b}` is not understood, so the window may cover any Application.
+fn has_alternatives(window: &Value) -> bool {
+    let lists = ["applications", "clusters", "namespaces"].map(|it| items(&window[it]));
+    lists.into_iter().flatten().any(|it| text(it).contains('{'))
 }
 
 fn covers(window: &Value, application: &Manager) -> bool {
@@ -62,13 +62,16 @@ fn covers(window: &Value, application: &Manager) -> bool {
     results.contains(&true)
 }
 
-/// None if its schedule or duration is invalid.
+/// None if its schedule, duration or time zone is not understood.
 fn is_open(window: &Value, now: Time) -> Option<bool> {
     let Ok(Schedule::Calendar(calendar)) = Schedule::parse(text(&window["schedule"])) else {
         return None;
     };
     let seconds = duration::signed(text(&window["duration"]), Units::Go).ok()? / SECOND;
-    let zone = Zone::named(text(&window["timeZone"])).unwrap_or(Zone::UTC);
+    let zone = match text(&window["timeZone"]) {
+        "" => Zone::UTC,
+        name => Zone::named(name)?,
+    };
 
     let this_minute = now.s() - now.s().rem_euclid(60);
     let starts = (0..MAX_MINUTES).map(|back| this_minute - 60 * back);
@@ -99,6 +102,7 @@ mod tests {
             ("0 0 * * 3", "1h", "", Some(false)),
             ("0 22 * *", "2h", "", None),
             ("0 22 * * *", "2d", "", None),
+            ("0 22 * * *", "2h", "Europe/Nowhere", None),
         ];
         for (schedule, duration, zone, expected) in rows {
             let window = json!({"schedule": schedule, "duration": duration, "timeZone": zone});

@@ -1,17 +1,22 @@
 //! The adapter for Flux: a Kustomization of the kustomize-controller, and a HelmRelease of the helm-controller.
 
+mod records;
 mod sources;
+mod suspension;
 
 use eventstore::{Key, Time};
 use serde_json::Value;
-use types::json::{items, text};
+use types::json::{entries, items, text};
 
-use crate::adapter::{Adapter, Deviation, Listed, Lookup, Name, Pause, annotation, label};
+use crate::adapter::{
+    Adapter, Deviation, Listed, Lookup, Name, Pause, annotation, group_of, label,
+};
 use crate::manager::Manager;
 use crate::source::Source;
+pub(crate) use sources::{content, input_kind};
 
-const KUSTOMIZATIONS: &str = "kustomize.toolkit.fluxcd.io/kustomizations";
-const RELEASES: &str = "helm.toolkit.fluxcd.io/helmreleases";
+pub(crate) const KUSTOMIZATIONS: &str = "kustomize.toolkit.fluxcd.io/kustomizations";
+pub(crate) const RELEASES: &str = "helm.toolkit.fluxcd.io/helmreleases";
 
 /// The fields of a spec that say when and how it is applied, and not what.
 const POLICY_FIELDS: [&str; 9] = [
@@ -25,15 +30,8 @@ const POLICY_FIELDS: [&str; 9] = [
     "dependsOn",
     "driftDetection",
 ];
-/// The reasons for not being ready with which nothing is applied.
-const BLOCKED: [&str; 6] = [
-    "ArtifactFailed",
-    "BuildFailed",
-    "DependencyNotReady",
-    "AccessDenied",
-    "SourceNotReady",
-    "ValuesError",
-];
+/// The reasons for not being ready that a Kustomization gets only after it has applied its objects.
+const AFTER_APPLY: [&str; 2] = ["HealthCheckFailed", "PruneFailed"];
 
 pub(crate) struct Flux;
 
@@ -55,29 +53,30 @@ impl Adapter for Flux {
     }
 
     fn names(&self, object: &Value, _: &[String]) -> Vec<Name> {
-        let named = |resource: &str| {
-            let (group, _) = resource.split_once('/')?;
-            let name = label(object, &format!("{group}/name"));
-            let namespace = label(object, &format!("{group}/namespace"));
-            (!name.is_empty() && !namespace.is_empty()).then(|| Name {
-                key: Key::new(resource, namespace, name),
-                is_ambiguous: false,
-            })
+        let keys = [RELEASES, KUSTOMIZATIONS].map(|resource| named(object, resource));
+        let name = |key| Name {
+            key,
+            is_ambiguous: false,
         };
-        [RELEASES, KUSTOMIZATIONS]
-            .into_iter()
-            .filter_map(named)
-            .collect()
+        keys.into_iter().flatten().map(name).collect()
     }
 
     fn listed(&self, manager: &Manager) -> Vec<Listed> {
-        let entries = items(&manager.status()["inventory"]["entries"]).iter();
-        entries
-            .filter_map(|it| inventory_entry(text(&it["id"])))
-            .collect()
+        inventory(&manager.value)
+    }
+
+    fn records(&self, manager: &Manager) -> Vec<Key> {
+        records::keys(manager)
+    }
+
+    fn inputs(&self, manager: &Manager) -> Vec<Key> {
+        sources::inputs(manager)
     }
 
     fn lists(&self, manager: &Manager, object: &Value) -> bool {
+        if records::includes(manager, object) {
+            return true;
+        }
         if is_release(manager) && manager.status()["inventory"].is_null() {
             return is_of_helm_release(manager, object);
         }
@@ -105,7 +104,7 @@ impl Adapter for Flux {
     fn is_settled(&self, manager: &Manager) -> bool {
         condition(manager, "Reconciling").is_none()
             && condition(manager, "Ready").is_some_and(|it| it["status"] == "True")
-            && manager.status()["observedGeneration"] == manager.value["metadata"]["generation"]
+            && manager.status()["observedGeneration"] == *manager.generation()
     }
 
     fn target(&self, manager: &Manager) -> Value {
@@ -129,21 +128,25 @@ impl Adapter for Flux {
         Vec::from_iter(sources::at(manager, text(revision), lookup))
     }
 
-    fn pause(&self, manager: &Manager, _: Lookup, _: Time) -> Option<Pause> {
-        if manager.spec()["suspend"] == true {
+    fn pause(&self, manager: &Manager, lookup: Lookup, _: Time) -> Option<Pause> {
+        if suspension::is_set(&manager.value) && self.resumed_by(manager, lookup).is_none() {
             return Some(Pause::Suspended);
         }
-
-        let is_stalled = condition(manager, "Stalled").is_some_and(|it| it["status"] == "True");
-        let is_blocked = condition(manager, "Ready")
-            .is_some_and(|it| it["status"] == "False" && BLOCKED.contains(&text(&it["reason"])));
-        if is_stalled || is_blocked {
-            return Some(Pause::UnableToSync);
+        if has_failed(manager, lookup) && !self.is_syncing(manager) {
+            return Some(Pause::LastAttemptFailed);
         }
 
         // A Kustomization applies everything at each interval.
         let heals = !is_release(manager) || manager.spec()["driftDetection"]["mode"] == "enabled";
         (!heals).then_some(Pause::NextCommit)
+    }
+
+    fn resumed_by(&self, manager: &Manager, lookup: Lookup) -> Option<Key> {
+        suspension::resumed_by(&manager.value, lookup)
+    }
+
+    fn takes_over(&self, manager: &Manager, entry: &Value) -> bool {
+        !is_release(manager) && suspension::is_of_kubectl(entry)
     }
 
     fn corrects(&self, manager: &Manager, object: &Value, deviation: Deviation) -> bool {
@@ -155,20 +158,13 @@ impl Adapter for Flux {
             return !is_marked(object, "helm.toolkit.fluxcd.io/driftDetection", "disabled");
         }
 
-        let only_creates = is_marked(object, "kustomize.toolkit.fluxcd.io/ssa", "IfNotPresent");
-        deviation == Deviation::Missing || !(is_ignored(object) || only_creates)
+        deviation == Deviation::Missing || !is_left_alone(object)
     }
 
     fn ignored(&self, manager: &Manager, object: &Value) -> Vec<String> {
-        let is_about_object = |rule: &&Value| {
-            let agrees = |field: &str, value: &Value| {
-                rule["target"][field].is_null() || rule["target"][field] == *value
-            };
-            agrees("kind", &object["kind"]) && agrees("name", &object["metadata"]["name"])
-        };
         let rules = items(&manager.spec()["driftDetection"]["ignore"]).iter();
         let paths = rules
-            .filter(is_about_object)
+            .filter(|it| selects(&it["target"], object))
             .flat_map(|it| items(&it["paths"]));
         paths.map(|it| text(it).to_owned()).collect()
     }
@@ -201,6 +197,50 @@ fn condition<'a>(manager: &'a Manager, name: &str) -> Option<&'a Value> {
     conditions.find(|it| it["type"] == name)
 }
 
+/// Whether its last attempt applied nothing, although it had the present spec and the newest revision.
+fn has_failed(manager: &Manager, lookup: Lookup) -> bool {
+    let Some(ready) = condition(manager, "Ready") else {
+        return false;
+    };
+    if ready["status"] == "True" || AFTER_APPLY.contains(&text(&ready["reason"])) {
+        return false;
+    }
+
+    // The status itself has a new generation only after a success.
+    let tried = &ready["observedGeneration"];
+    let has_new_spec = tried.is_number() && tried != manager.generation();
+    let has_new_revision = !is_release(manager) && sources::has_moved_on(manager, lookup);
+    !has_new_spec && !has_new_revision
+}
+
+/// Whether the target of an ignore rule has the object. Patterns and selectors are not understood, and select nothing.
+fn selects(target: &Value, object: &Value) -> bool {
+    entries(target).all(|(field, wanted)| {
+        let actual = match field.as_str() {
+            "group" => group_of(object),
+            "version" => text(&object["apiVersion"]).rsplit('/').next().unwrap_or(""),
+            "kind" => text(&object["kind"]),
+            "name" | "namespace" => text(&object["metadata"][field]),
+            _ => "",
+        };
+        *wanted == "" || *wanted == actual
+    })
+}
+
+/// The manager of this resource that the object's labels name.
+fn named(object: &Value, resource: &str) -> Option<Key> {
+    let (group, _) = resource.split_once('/')?;
+    let name = label(object, &format!("{group}/name"));
+    let namespace = label(object, &format!("{group}/namespace"));
+    (!name.is_empty() && !namespace.is_empty()).then(|| Key::new(resource, namespace, name))
+}
+
+fn inventory(manager: &Value) -> Vec<Listed> {
+    let all = items(&manager["status"]["inventory"]["entries"]).iter();
+    all.filter_map(|it| inventory_entry(text(&it["id"])))
+        .collect()
+}
+
 /// `NAMESPACE_NAME_GROUP_KIND`, where `__` stands for a colon in the name of a role.
 fn inventory_entry(id: &str) -> Option<Listed> {
     let (namespace, rest) = id.split_once('_')?;
@@ -221,6 +261,11 @@ fn is_of_helm_release(release: &Manager, object: &Value) -> bool {
     let namespace = annotation(object, "meta.helm.sh/release-namespace");
     let mut records = items(&release.status()["history"]).iter();
     records.any(|it| it["name"] == name && it["namespace"] == namespace)
+}
+
+/// Whether a Kustomization does not change the object while it exists.
+fn is_left_alone(object: &Value) -> bool {
+    is_ignored(object) || is_marked(object, "kustomize.toolkit.fluxcd.io/ssa", "IfNotPresent")
 }
 
 fn is_ignored(object: &Value) -> bool {

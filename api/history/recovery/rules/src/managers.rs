@@ -93,7 +93,7 @@ fn syncs(manager: &Manager, recovered: gitops::Lookup, end: Time) -> Option<Sync
     match manager.pause(recovered, end) {
         None => Some(Syncs::AtOnce),
         Some(Pause::NextCommit) => Some(Syncs::WithNextCommit),
-        Some(Pause::UnableToSync) => Some(Syncs::WhenAble),
+        Some(Pause::LastAttemptFailed) => Some(Syncs::WhenAble),
         Some(Pause::SyncWindow) if !(1..WINDOW_HOURS).all(is_held) => Some(Syncs::BetweenWindows),
         Some(Pause::SyncWindow | Pause::Manual | Pause::Suspended) => None,
     }

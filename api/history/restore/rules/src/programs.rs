@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use eventstore::{ChangeRecord, Object, PODS, Text};
+use gitops::Links;
 
 use crate::dependents::RECORDS;
 use crate::live_state::LiveState;
@@ -22,6 +23,7 @@ pub struct Programs<'a> {
     moment: &'a Moment,
     /// The user who runs the restore is never asked about itself.
     caller: &'a str,
+    links: Links,
     cache: RefCell<Cache>,
 }
 
@@ -46,6 +48,7 @@ impl<'a> Programs<'a> {
             table,
             moment,
             caller,
+            links: Links::new(reader),
             cache: RefCell::default(),
         }
     }
@@ -58,6 +61,11 @@ impl<'a> Programs<'a> {
         else {
             return Ok(None);
         };
+        // The helm-controller deletes without the name of a deployment tool.
+        if !version.is_alive() && self.links.of(version)?.is_some_and(|it| it.is_checked()) {
+            return Ok(None);
+        }
+
         let account = user
             .strip_prefix(SERVICE_ACCOUNT)
             .and_then(|it| it.split_once(':'));

@@ -362,6 +362,8 @@ pub enum Exemption {
     /// It is a pod with lasting storage, and its custom resource is there already.
     OperatorMayReplace,
     MayHoldData,
+    /// It is Helm's record of a release that a HelmRelease of Flux manages.
+    ReleaseRecord,
     Irreversible(Irreversible),
     /// Its deletion would take this object along.
     IrreversibleFor(Key, Irreversible),
@@ -638,6 +640,8 @@ pub enum Risk {
     Replacement,
     Removal,
     Manager,
+    /// The manager would delete the claim again, but has failed at its last attempt.
+    FailingManager,
     NotBack,
 }
 

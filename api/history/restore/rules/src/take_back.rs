@@ -29,6 +29,8 @@ pub struct TakeBack {
     pub manager: ManagerName,
     pub deviation: Deviation,
     pub remedy: Remedy,
+    /// The Kustomization that will resume the manager, which kubectl has suspended.
+    pub resumed_by: Option<Key>,
 }
 
 /// What makes a manager want the earlier version.
@@ -39,8 +41,12 @@ pub enum Remedy {
         manager: ManagerName,
         sources: Vec<Source>,
     },
-    /// To undo this edit or deletion of a manager.
-    Undo { manager: Key, revision: u64 },
+    /// To undo this edit or deletion of a manager. `edited` is the manager, or one of its inputs.
+    Undo {
+        manager: Key,
+        edited: Key,
+        revision: u64,
+    },
     /// To change the manager's source, in which no commit is known to be guilty.
     ChangeSource,
 }
@@ -64,6 +70,7 @@ impl Remedy {
             Origin::Edit(cause) | Origin::Deletion(cause) if cause.record.before > 0 => {
                 Self::Undo {
                     manager: top.key.clone(),
+                    edited: cause.record.key.clone(),
                     revision: cause.event.last,
                 }
             }

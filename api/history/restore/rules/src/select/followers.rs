@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use eventstore::Object;
-use gitops::Manager;
 use kinds::catalog::Catalog;
 use past::{Read, namespace_of, retained};
 
@@ -80,10 +79,8 @@ fn deletions(inputs: &Inputs, known: &Cleanup) -> Read<Deletions> {
         let Some(was) = was else {
             continue;
         };
-        if let Some((then, now)) = Manager::new(&was).zip(is.as_deref().and_then(Manager::new))
-            && then.value["spec"] != now.value["spec"]
-        {
-            let writes = synced.after_edits(&was, inputs.since)?;
+        if let Some(is) = &is {
+            let writes = synced.after_edits(&was, is, inputs.since)?;
             found
                 .after_edits
                 .extend(Deleted::all(inputs.reader, writes, &was.key)?);

@@ -1,7 +1,8 @@
-//! What a manager of Argo CD or Flux deleted in one sync, or because of its own edit or deletion. Its status names the candidates,
-//! and each deletion's link decides.
+//! What a manager of Argo CD or Flux deleted in one sync, or because of its deletion or of an edit of it or its inputs. Its status
+//! names the candidates, and each deletion's link decides.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use eventstore::{Key, Object};
 use gitops::{Link, Links, Listed, Manager, Origin, Work};
@@ -47,8 +48,13 @@ impl<'a> Synced<'a> {
             (Work::Deletion, None) | (Work::Unknown(_), _) => return Ok(Vec::new()),
         };
 
+        let mut keys = self.keys(self.links.listed(link)?);
+        if link.work == Work::Deletion {
+            keys.extend(link.manager.iter().flat_map(|it| it.records()));
+        }
+
         let mut found = Vec::new();
-        for key in self.keys(self.links.listed(link)?) {
+        for key in keys {
             if let Some(object) = self.reader.object(&key, start - 1)?
                 && let Some((deletion, other)) = self.deletion(&object)?
                 && other.key == link.key
@@ -62,27 +68,35 @@ impl<'a> Synced<'a> {
         Ok(found)
     }
 
-    /// What a manager deleted because of this edit of it, and the edits that it passed down to other managers.
+    /// What managers deleted because of this edit of a manager or an input, and the edits that they passed down.
     pub fn after_edit(&self, edit: &Version) -> Read<Vec<Version>> {
         let record = &edit.record;
-        if !gitops::is_manager(&record.key.resource) || record.before == 0 {
+        if record.before == 0 {
             return Ok(Vec::new());
         }
-        let Some(before) = self.reader.object(&record.key, record.revision - 1)? else {
-            return Ok(Vec::new());
-        };
 
         let is_its = |link: &Link| matches!(&link.origin, Origin::Edit(it) if it.record.revision == record.revision);
-        self.writes(&before, record.revision - 1, &is_its, 0)
+        let managers = gitops::edited_managers(&self.reader.view(), &record.key);
+        self.writes_of_all(&managers, record.revision - 1, &is_its, 0)
     }
 
-    /// The same for all edits after the revision `since`, at which the manager had this version.
-    pub fn after_edits(&self, manager: &Object, since: u64) -> Read<Vec<Version>> {
-        let is_its = |link: &Link| {
-            link.key == manager.key
-                && matches!(&link.origin, Origin::Edit(it) if it.record.revision > since)
+    /// The same for all edits of an object after the revision `since`, at which it had the version `was`.
+    pub fn after_edits(
+        &self,
+        was: &Arc<Object>,
+        is: &Arc<Object>,
+        since: u64,
+    ) -> Read<Vec<Version>> {
+        let managers = gitops::edited_managers(&self.reader.view(), &was.key);
+        if managers.is_empty() || !gitops::is_edited(Some(was), Some(is)) {
+            return Ok(Vec::new());
+        }
+
+        let is_its = |link: &Link| match &link.origin {
+            Origin::Edit(it) => it.record.key == was.key && it.record.revision > since,
+            _ => false,
         };
-        self.writes(manager, since, &is_its, 0)
+        self.writes_of_all(&managers, since, &is_its, 0)
     }
 
     /// What a manager deleted because it was deleted itself, after this version.
@@ -94,12 +108,13 @@ impl<'a> Synced<'a> {
             return Ok(Vec::new());
         };
         let revision = start.record.revision - 1;
-        let Some(last) = self.reader.object(&manager.key, revision)? else {
+        let last = self.reader.object(&manager.key, revision)?;
+        let Some(last) = last.and_then(|it| Manager::new(&it)) else {
             return Ok(Vec::new());
         };
 
         let mut found = Vec::new();
-        for key in self.keys(Manager::new(&last).iter().flat_map(Manager::listed)) {
+        for key in self.keys(last.listed()).into_iter().chain(last.records()) {
             if let Some(object) = self.reader.object(&key, revision)?
                 && let Some((deletion, link)) = self.deletion(&object)?
                 && link.key == manager.key
@@ -115,31 +130,53 @@ impl<'a> Synced<'a> {
         Ok(found)
     }
 
-    /// The deletions of the manager's objects after `revision`, and the edits of its managers, whose links pass the test.
-    fn writes(
+    fn writes_of_all(
         &self,
-        manager: &Object,
+        managers: &[Key],
         revision: u64,
         test: Test,
         depth: usize,
     ) -> Read<Vec<Version>> {
         let mut found = Vec::new();
-        for key in self.keys(Manager::new(manager).iter().flat_map(Manager::listed)) {
+        for key in managers {
+            let then = self.reader.object(key, revision)?;
+            if let Some(manager) = then.and_then(|it| Manager::new(&it)) {
+                found.extend(self.writes(&manager, revision, test, depth)?);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The deletions of the manager's objects after `revision`, and its edits of other managers and their inputs, whose links pass
+    /// the test.
+    fn writes(
+        &self,
+        manager: &Manager,
+        revision: u64,
+        test: Test,
+        depth: usize,
+    ) -> Read<Vec<Version>> {
+        let view = self.reader.view();
+        let mut found = Vec::new();
+        for key in self.keys(manager.listed()) {
             let Some(object) = self.reader.object(&key, revision)? else {
                 continue;
             };
-
             if let Some((deletion, link)) = self.deletion(&object)?
                 && link.chain().any(test)
             {
                 found.push(deletion);
-            } else if gitops::is_manager(&key.resource)
-                && key != manager.key
+                continue;
+            }
+
+            let mut below = gitops::edited_managers(&view, &key);
+            below.retain(|it| *it != manager.key);
+            if !below.is_empty()
                 && depth < MAX_DEPTH
                 && let Some(edit) = self.passed_down(&key, revision, test)?
             {
                 found.push(edit);
-                found.extend(self.writes(&object, revision, test, depth + 1)?);
+                found.extend(self.writes_of_all(&below, revision, test, depth + 1)?);
             }
         }
         Ok(found)

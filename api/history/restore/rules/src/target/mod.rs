@@ -1,9 +1,10 @@
 //! The second stage: adjusts the selected state, so that it has what must stay: newer objects whose deletion cannot be taken back
-//! (`newer`), the changes of programs (`programs`), and what people have `revoked`. It also adds the volumes of returning claims, or
-//! their `snapshots`.
+//! (`newer`), Flux's `release_records`, the changes of programs (`programs`), and what people have `revoked`. It also adds the volumes
+//! of returning claims, or their `snapshots`.
 
 mod newer;
 mod programs;
+mod release_records;
 mod revoked;
 mod snapshots;
 
@@ -85,6 +86,7 @@ impl Adjustments {
         pairs.retain(|key, _| !inputs.restored.contains_key(key));
         newer::refuse_baseline(inputs, &pairs)?;
         newer::keep_irreversible(inputs, &pairs, &mut target);
+        release_records::keep(inputs, &pairs, &mut target)?;
         if inputs.request.undo.is_none() && !inputs.answers.reverts_all_live_state {
             programs::keep(inputs, &selection.cleanup, &pairs, &mut target)?;
         }

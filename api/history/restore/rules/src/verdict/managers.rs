@@ -21,13 +21,21 @@ const MAX_ADVICE: usize = 100;
 /// The objects that one `afterwards` command names. It asks about the others.
 const MAX_NAMED: usize = 100;
 
-pub(super) fn taken_back(take_back: &TakeBack) -> String {
+pub(super) fn taken_back(take_back: &TakeBack, caller: &dyn Caller) -> String {
     let verb = match take_back.deviation {
         Deviation::Changed => "change",
         Deviation::Missing => "create",
         Deviation::Extra => "delete",
     };
-    format!("{} will {verb} it again", name(&take_back.manager))
+    let sentence = format!("{} will {verb} it again", name(&take_back.manager));
+
+    let manager = &take_back.manager.key;
+    match &take_back.resumed_by {
+        Some(parent) if caller.sees(manager) => {
+            format!("{sentence}; {}", report::resumed(manager, parent))
+        }
+        Some(_) | None => sentence,
+    }
 }
 
 pub(super) fn not_in_source(
@@ -150,10 +158,14 @@ fn all<'a>(
     })
 }
 
-/// The revision of the manager's edit that must be undone, if the caller may know it.
+/// The revision of the edit of the manager or its input that must be undone, if the caller may know it.
 fn earlier_undo(take_back: &TakeBack, caller: &dyn Caller) -> Option<u64> {
     match &take_back.remedy {
-        Remedy::Undo { manager, revision } if caller.sees(manager) => Some(*revision),
+        Remedy::Undo {
+            manager,
+            edited,
+            revision,
+        } if caller.sees(manager) && caller.sees(edited) => Some(*revision),
         Remedy::Undo { .. } | Remedy::Revert { .. } | Remedy::ChangeSource => None,
     }
 }

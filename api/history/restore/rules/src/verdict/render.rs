@@ -248,7 +248,7 @@ fn question_about_object(
 fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
     match reason {
         Reason::Refused(message) => message.clone(),
-        Reason::TakenBack { take_back, .. } => managers::taken_back(take_back),
+        Reason::TakenBack { take_back, .. } => managers::taken_back(take_back, caller),
         Reason::SecretNeedsRight => SECRET_NEEDS_RIGHT.to_owned(),
         Reason::NotRecordedByMirror { kind } => {
             format!("the mirror did not record this {kind}'s values")
@@ -441,6 +441,9 @@ fn exemption(why: &Exemption, is_named: bool) -> String {
         }
         Exemption::OperatorMayReplace => left_out(
             "its owner is there already, and its operator may start another pod on the same storage",
+        ),
+        Exemption::ReleaseRecord => left_out(
+            "it is a record of a HelmRelease, which Flux would upgrade again if that changed",
         ),
         Exemption::MayHoldData => {
             format!("not deleted, because it may hold a claim's data (see {DELETE_DATA_FLAG})")
@@ -863,6 +866,7 @@ fn retained(claim: &Key, risk: Risk, data: VolumeData) -> String {
         Risk::Replacement => format!("the restore replaces {name}"),
         Risk::Removal => format!("the restore can remove {name} (see {DELETE_DATA_FLAG})"),
         Risk::Manager => format!("Argo CD will delete {name} again"),
+        Risk::FailingManager => format!("Argo CD may delete {name} again"),
         Risk::NotBack => format!("{name} is not back"),
     };
     let data = match data {

@@ -1,4 +1,5 @@
-//! Finds the steps that a manager of Argo CD or Flux will take back. They are still written, but their objects are not back.
+//! Finds the steps that a manager of Argo CD or Flux will take back. They are still written, but their objects are not back. A step
+//! that it only may take back gets a warning.
 //!
 //! A manager is judged as the plan leaves it. Its revision says nothing, because any later commit changes that while the mistake stays
 //! in force. What counts is what it last wrote, and what its status lists.
@@ -24,6 +25,15 @@ struct Drift {
     link: Option<Link>,
 }
 
+/// Whether a manager corrects a drift.
+enum Reaction {
+    Will(TakeBack),
+    /// It would, but has failed at its last attempt.
+    May(TakeBack),
+    /// Not until somebody acts, or a hold ends.
+    NotNow,
+}
+
 enum Finding {
     Drift(Box<Drift>),
     /// The object names a manager that the cluster does not have.
@@ -39,6 +49,7 @@ impl Planner<'_> {
         let links = Links::new(self.inputs.reader);
 
         let mut taken_back = BTreeMap::new();
+        let mut in_doubt = BTreeMap::new();
         for (key, action) in &written {
             // The deletion of an object that is replaced is no deviation.
             if self.replacements.iter().any(|it| it.key == *key) {
@@ -48,15 +59,19 @@ impl Planner<'_> {
 
             let object = self.planned_or_live(key);
             match self.finding(&links, key, *action, &object)? {
-                Finding::Drift(drift) => {
-                    taken_back.extend(
-                        self.reaction(key, &object, &drift)
-                            .map(|it| (key.clone(), it)),
-                    );
-                }
+                Finding::Drift(drift) => match self.reaction(key, &object, &drift) {
+                    Reaction::Will(it) => taken_back.extend([(key.clone(), it)]),
+                    Reaction::May(it) => in_doubt.extend([(key.clone(), it)]),
+                    Reaction::NotNow => {}
+                },
                 Finding::Absent(manager) => self.notify(key, Notice::ManagerAbsent(manager)),
                 Finding::None => {}
             }
+        }
+
+        self.add_cascades(&links, &written, &mut in_doubt);
+        for (key, take_back) in &in_doubt {
+            self.protect_data(key, take_back, Risk::FailingManager);
         }
 
         self.add_cascades(&links, &written, &mut taken_back);
@@ -176,28 +191,36 @@ impl Planner<'_> {
                 break;
             }
         }
-        // The write followed from an edit of the manager, which this run takes back too.
+        // The write followed from an edit of the manager or of its input, which this run takes back too.
         if self.changes_target(&manager) && !matches!(guilty.origin, gitops::Origin::Commit) {
             return Ok(Finding::None);
         }
         Ok(drift(manager, Deviation::Changed, Some(guilty.clone())))
     }
 
-    /// None if the manager leaves the drift for now, which gets a warning.
-    fn reaction(&mut self, key: &Key, object: &Value, drift: &Drift) -> Option<TakeBack> {
+    /// A drift that may stay gets a warning.
+    fn reaction(&mut self, key: &Key, object: &Value, drift: &Drift) -> Reaction {
         let take_back = TakeBack {
             manager: ManagerName::from(&drift.manager),
             deviation: drift.deviation,
             remedy: Remedy::of(drift.link.as_ref()),
+            resumed_by: drift.manager.resumed_by(&|key| self.planned(key)),
         };
         let pause = self.pause(&drift.manager);
-        if pause.is_none() && drift.manager.corrects(object, drift.deviation) {
-            return Some(take_back);
+        let corrects = drift.manager.corrects(object, drift.deviation);
+        if pause.is_none() && corrects {
+            return Reaction::Will(take_back);
         }
 
-        let take_back = Box::new(take_back);
-        self.notify(key, Notice::NotInSource { take_back, pause });
-        None
+        let notice = Notice::NotInSource {
+            take_back: Box::new(take_back.clone()),
+            pause,
+        };
+        self.notify(key, notice);
+        if pause == Some(Pause::LastAttemptFailed) && corrects {
+            return Reaction::May(take_back);
+        }
+        Reaction::NotNow
     }
 
     /// What goes with an object that is deleted again: the objects of a manager, the contents of a namespace, and dependents.
@@ -249,23 +272,9 @@ impl Planner<'_> {
     /// A claim or a namespace that would be deleted again is a question, until the request reverts it by name.
     fn note_taken_back(&mut self, taken_back: BTreeMap<Key, TakeBack>) {
         for (key, take_back) in taken_back {
-            let is_deleted = take_back.deviation == Deviation::Extra;
-            let holds_data = is_deleted && matches!(&*key.resource, CLAIMS | "namespaces");
-            if holds_data {
-                // An update may give a live namespace back to a manager, with claims that are not in scope.
-                let inside = self
-                    .overlay
-                    .list(CLAIMS, &key.name)
-                    .map(|it| it.key.clone());
-                let claims = match &*key.resource {
-                    CLAIMS => vec![key.clone()],
-                    _ => inside.collect(),
-                };
-                self.at_risk
-                    .extend(claims.into_iter().map(|it| (it, Risk::Manager)));
-            }
+            self.protect_data(&key, &take_back, Risk::Manager);
 
-            let is_asked = holds_data && !self.inputs.answers.reverts(&key);
+            let is_asked = loses_data(&key, &take_back) && !self.inputs.answers.reverts(&key);
             let take_back = Box::new(take_back);
             self.note(
                 &key,
@@ -277,19 +286,28 @@ impl Planner<'_> {
         }
     }
 
+    /// Has the volumes retained of the claims that would go with this object.
+    fn protect_data(&mut self, key: &Key, take_back: &TakeBack, risk: Risk) {
+        if !loses_data(key, take_back) {
+            return;
+        }
+        if key.resource == CLAIMS {
+            self.at_risk.insert(key.clone(), risk);
+            return;
+        }
+
+        // An update may give a live namespace back to a manager, with claims that are not in scope.
+        let inside = self.overlay.list(CLAIMS, &key.name);
+        self.at_risk.extend(inside.map(|it| (it.key.clone(), risk)));
+    }
+
     /// A manager whose earlier source returns, but that will not apply it by itself.
     fn warn_of_idle_manager(&mut self, key: &Key) {
         let Some(manager) = self.planned_manager(key) else {
             return;
         };
         let is_edit = self.inputs.view.get(key).is_some() && self.changes_target(&manager);
-        let pause = self.pause(&manager);
-        if is_edit
-            && matches!(
-                pause,
-                Some(Pause::Manual | Pause::Suspended | Pause::SyncWindow)
-            )
-        {
+        if is_edit && self.pause(&manager).is_some_and(Pause::is_hold) {
             self.notify(key, Notice::ManagerIdle);
         }
     }
@@ -326,11 +344,20 @@ impl Planner<'_> {
         let live = self.inputs.view.get(key).and_then(|it| Manager::new(it));
         self.inputs.restored.contains_key(key)
             || live.is_none_or(|it| it.target() != manager.target())
+            || manager.inputs().iter().any(|it| self.changes_input(it))
+    }
+
+    fn changes_input(&self, key: &Key) -> bool {
+        self.inputs.restored.contains_key(key)
+            || gitops::is_edited(self.inputs.view.get(key), self.overlay.get(key))
     }
 
     fn pause(&self, manager: &Manager) -> Option<Pause> {
-        let lookup = |key: &Key| Some(self.overlay.get(key)?.to_value());
-        manager.pause(&lookup, self.inputs.env.now)
+        manager.pause(&|key| self.planned(key), self.inputs.env.now)
+    }
+
+    fn planned(&self, key: &Key) -> Option<Value> {
+        Some(self.overlay.get(key)?.to_value())
     }
 
     /// In plaintext, because a Secret's annotations are encrypted.
@@ -338,6 +365,10 @@ impl Planner<'_> {
         let object = self.overlay.get(key).or(self.inputs.view.get(key));
         object.map_or_default(|it| self.inputs.shown(it))
     }
+}
+
+fn loses_data(key: &Key, take_back: &TakeBack) -> bool {
+    take_back.deviation == Deviation::Extra && matches!(&*key.resource, CLAIMS | "namespaces")
 }
 
 fn drift(manager: Manager, deviation: Deviation, link: Option<Link>) -> Finding {
