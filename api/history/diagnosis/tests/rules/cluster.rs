@@ -144,13 +144,14 @@ impl Cluster {
 
     /// One second after the last.
     fn record(&mut self, who: &str, intent: Intent, command: Command) {
+        let (client, intent) = managers::request(who, intent, &command);
         let actor = match who {
             CONTROLLER => Actor::Server { name: who.into() },
             user => Actor::User {
                 user: user.replace("sa:", "system:serviceaccount:default:").into(),
                 groups: Vec::new(),
                 impersonator: None,
-                client: managers::client(user).into(),
+                client: client.into(),
                 address: "".into(),
             },
         };

@@ -1,6 +1,10 @@
 //! Plays the controllers of Argo CD and Flux: what they write to a manager before and after they apply its objects.
+//!
+//! Flux's order and clients are those that kustomize-controller 1.10.3 and helm-controller 1.7.3 were seen to have.
 
+use eventstore::{Change, Command, Intent, Mutation};
 use kinds::catalog::{Catalog, Definitions};
+use past::operation::HelmRecord;
 use serde_json::{Value, json};
 use types::definition::DEFINITIONS;
 use types::json::{items, text};
@@ -25,8 +29,28 @@ const KINDS: [(&str, &str, &str); 6] = [
     ),
 ];
 
-/// The client of a script's user.
-pub fn client(who: &str) -> &'static str {
+/// The client of a script's user, and the intent of its request. The helm-controller leaves a chart's objects to Helm's library, which
+/// applies them under the controller's field manager, and sets no client name.
+pub fn request(who: &str, intent: Intent, command: &Command) -> (&'static str, Intent) {
+    let is_of_chart =
+        |it: &Change| !gitops::is_manager(&it.key.resource) && HelmRecord::of(&it.key).is_none();
+    let change = match command {
+        Command::Objects(changes) if who == "sa:helm" => changes.iter().find(|it| is_of_chart(it)),
+        _ => None,
+    };
+
+    let apply = Intent::Apply {
+        manager: client(who).into(),
+        force: true,
+    };
+    match change.map(|it| &it.what) {
+        None => (client(who), intent),
+        Some(Mutation::Remove) => ("Go-http-client", intent),
+        Some(_) => ("Go-http-client", apply),
+    }
+}
+
+fn client(who: &str) -> &'static str {
     match who {
         "sa:argo" => "argocd-application-controller",
         "sa:set" => "argocd-applicationset-controller",
@@ -130,34 +154,47 @@ impl Cluster {
         let resources = Vec::from_iter(words.map(|it| self.resource(it)));
 
         let stored = self.get(&manager);
-        let patch = match text(&stored["kind"]) {
-            "Application" => {
-                let mut all = resources.clone();
-                for listed in items(&stored["status"]["resources"]) {
-                    if !resources.contains(listed) {
-                        all.push(listed.clone());
-                        all.last_mut().unwrap()["requiresPruning"] = json!(true);
-                    }
+        if stored["kind"] == "Application" {
+            let mut all = resources.clone();
+            for listed in items(&stored["status"]["resources"]) {
+                if !resources.contains(listed) {
+                    all.push(listed.clone());
+                    all.last_mut().unwrap()["requiresPruning"] = json!(true);
                 }
-                let operation = json!({"sync": {"revision": revision}});
-                let state = json!({"phase": "Running", "operation": operation, "syncResult": null});
-                let sync = json!({"status": "OutOfSync", "revision": revision});
-                json!({"operation": operation, "status": {"sync": sync, "resources": all, "operationState": state}})
             }
-            _ => {
-                let conditions = json!([
-                    {"type": "Reconciling", "status": "True", "reason": "Progressing"},
-                    {"type": "Ready", "status": "Unknown", "reason": "Progressing"},
-                ]);
-                json!({"status": {"conditions": conditions, "lastAttemptedRevision": flux_revision(&stored, &revision)}})
-            }
-        };
-        self.report(&manager, &patch);
+            let operation = json!({"sync": {"revision": revision}});
+            let state = json!({"phase": "Running", "operation": operation, "syncResult": null});
+            let sync = json!({"status": "OutOfSync", "revision": revision});
+            let status = json!({"sync": sync, "resources": all, "operationState": state});
+            self.report(&manager, &json!({"operation": operation, "status": status}));
+        } else {
+            self.begin_flux_sync(&manager, &revision);
+        }
         self.sync = Some(Sync {
             manager,
             revision,
             resources,
         });
+    }
+
+    /// Flux patches its conditions first, and the rest of its status in another request.
+    fn begin_flux_sync(&mut self, manager: &str, revision: &str) {
+        let stored = self.get(manager);
+        let working = json!([{"type": "Reconciling", "status": "True", "reason": "Progressing"}]);
+        self.report(manager, &json!({"status": {"conditions": working}}));
+
+        let mut attempt = json!({"lastAttemptedRevision": flux_revision(&stored, revision)});
+        if stored["kind"] != "HelmRelease" {
+            return self.report(manager, &json!({"status": attempt}));
+        }
+        attempt["storageNamespace"] = json!("default");
+        self.report(manager, &json!({"status": attempt}));
+
+        let name = text(&stored["metadata"]["name"]);
+        let version = next_version(&stored);
+        self.line(&format!(
+            "sa:helm create secrets/sh.helm.release.v1.{name}.v{version}"
+        ));
     }
 
     /// Flux lists a new object only now.
@@ -183,17 +220,20 @@ impl Cluster {
         }
 
         let entry = |it: &Value| json!({"id": (["namespace", "name", "group", "kind"].map(|field| text(&it[field])).join("_"))});
-        let mut status = json!({
-            "observedGeneration": stored["metadata"]["generation"],
-            "conditions": [{"type": "Ready", "status": "True"}],
-            "inventory": {"entries": Vec::from_iter(resources.iter().map(entry))},
-        });
+        let inventory = json!({"entries": Vec::from_iter(resources.iter().map(entry))});
+        let mut rest = json!({"observedGeneration": stored["metadata"]["generation"]});
         if stored["kind"] == "HelmRelease" {
-            status["history"] = json!([{"chartVersion": revision, "status": "deployed"}]);
+            let snapshot = json!({"name": stored["metadata"]["name"], "version": next_version(&stored), "chartVersion": revision, "status": "deployed"});
+            let result = json!({"history": [snapshot], "inventory": inventory});
+            self.report(&manager, &json!({"status": result}));
         } else {
-            status["lastAppliedRevision"] = json!(flux_revision(&stored, &revision));
+            rest["lastAppliedRevision"] = json!(flux_revision(&stored, &revision));
+            rest["inventory"] = inventory;
         }
-        self.report(&manager, &json!({"status": status}));
+
+        let ready = json!([{"type": "Ready", "status": "True"}]);
+        self.report(&manager, &json!({"status": {"conditions": ready}}));
+        self.report(&manager, &json!({"status": rest}));
     }
 
     fn resource(&self, object: &str) -> Value {
@@ -211,6 +251,11 @@ impl Cluster {
         };
         self.line(&format!("{} {verb} {manager} {patch}", controller(manager)));
     }
+}
+
+fn next_version(release: &Value) -> u64 {
+    let newest = release["status"]["history"][0]["version"].as_u64();
+    newest.unwrap_or(0) + 1
 }
 
 fn flux_revision(manager: &Value, revision: &str) -> String {

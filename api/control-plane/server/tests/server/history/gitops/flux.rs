@@ -80,9 +80,10 @@ async fn helm_release(server: &Server, name: &str, has_inventory: bool) {
         ),
     ];
     assert_eq!(config_maps(server, name).await, expected);
+    let record = format!("created sh.helm.release.v1.{name}.v1");
     assert_eq!(
         of_commit(server, &format!("1.0.0&namespace={name}")).await,
-        ["created c"]
+        [&record, "created c"]
     );
 }
 
@@ -112,6 +113,10 @@ async fn helm_release_of_a_kustomization(server: &Server) {
     assert_eq!(config_maps(server, "cache").await[1..], [expected]);
     assert_eq!(
         of_commit(server, "2222").await,
-        ["updated cache", "updated size"]
+        [
+            "updated cache",
+            "created sh.helm.release.v1.cache.v2",
+            "updated size"
+        ]
     );
 }

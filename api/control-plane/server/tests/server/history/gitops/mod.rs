@@ -3,16 +3,34 @@
 mod argo;
 mod cost;
 mod flux;
+mod flux_repairs;
 pub(crate) mod tools;
 mod why;
 
+use bytes::Bytes;
+use http::Request;
+use http_body_util::Full;
 use serde_json::Value;
 use types::json::{items, text};
 
-use crate::harness::Server;
+use crate::harness::{Server, caller_as};
 
 async fn get(server: &Server, route: &str) -> Value {
     let (code, answer) = server.get(&format!("/reckon/v1/{route}")).await;
+    assert_eq!(code, 200, "{route}: {answer}");
+    answer
+}
+
+/// With a body, it is a POST.
+async fn ask(server: &Server, user: (&str, &str), route: &str, body: Option<Value>) -> Value {
+    let request = Request::builder()
+        .method(if body.is_some() { "POST" } else { "GET" })
+        .uri(format!("/reckon/v1/{route}"))
+        .header("content-type", "application/json");
+    let body = body.map_or_default(|it| it.to_string());
+    let request = request.body(Full::new(Bytes::from(body))).unwrap();
+
+    let (code, _, answer) = server.ask(request, caller_as(Some(user))).await;
     assert_eq!(code, 200, "{route}: {answer}");
     answer
 }

@@ -62,6 +62,13 @@ impl<'a> Writer<'a> {
         revision(&answer)
     }
 
+    /// A server-side apply that takes over conflicting fields.
+    async fn force(&self, manifest: &Value, field_manager: &str) {
+        let path = format!("{}?fieldManager={field_manager}&force=true", path(manifest));
+        self.send_as("PATCH", "application/apply-patch+yaml", &path, manifest)
+            .await;
+    }
+
     /// A merge patch. Returns the object's revision.
     pub async fn patch(&self, object: &Value, patch: Value) -> u64 {
         revision(&self.send("PATCH", &path(object), &patch).await)
@@ -87,6 +94,10 @@ impl<'a> Writer<'a> {
             "PATCH" => "application/merge-patch+json",
             _ => "application/json",
         };
+        self.send_as(method, content_type, path, body).await
+    }
+
+    async fn send_as(&self, method: &str, content_type: &str, path: &str, body: &Value) -> Value {
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -136,6 +147,11 @@ pub async fn install(server: &Server) {
         source["spec"] = json!({"url": url});
         admin.apply(&source).await;
     }
+}
+
+/// The source of every Kustomization.
+pub fn git_repository() -> Value {
+    object(SOURCES, "GitRepository", "flux-system", "shop")
 }
 
 /// A commit's hash that repeats one digit.
@@ -318,14 +334,16 @@ impl<'a> Application<'a> {
     }
 }
 
-/// A Kustomization or a HelmRelease in the namespace `flux-system`.
+/// A Kustomization or a HelmRelease in the namespace `flux-system`. The order of its requests and their clients are those that
+/// kustomize-controller 1.10.3 and helm-controller 1.7.3 were seen to have.
 pub struct Flux<'a> {
     pub manifest: Value,
     /// An older helm-controller keeps none.
     pub has_inventory: bool,
     controller: Writer<'a>,
     applied: Vec<Value>,
-    releases: Vec<Value>,
+    /// The number of Helm's newest record.
+    version: usize,
 }
 
 impl<'a> Flux<'a> {
@@ -341,12 +359,12 @@ impl<'a> Flux<'a> {
         )
     }
 
-    /// The same for the chart of this name.
+    /// The same for the chart of this name, whose release and records are in the namespace of this name.
     pub fn helm_release(server: &'a Server, name: &str) -> Self {
         let mut manifest = object(HELM, "HelmRelease", "flux-system", name);
         let chart =
             json!({"chart": name, "sourceRef": {"kind": "HelmRepository", "name": "charts"}});
-        manifest["spec"] = json!({"interval": "10m", "chart": {"spec": chart}});
+        manifest["spec"] = json!({"interval": "10m", "chart": {"spec": chart}, "releaseName": name, "targetNamespace": name, "storageNamespace": name});
         let user = "system:serviceaccount:flux-system:helm-controller";
         Self::new(
             manifest,
@@ -361,65 +379,108 @@ impl<'a> Flux<'a> {
             has_inventory: true,
             controller,
             applied: Vec::new(),
-            releases: Vec::new(),
+            version: 0,
         }
     }
 
     /// One reconciliation of a commit or a chart's version. The status lists a new object only at its end.
     pub async fn sync(&mut self, revision: &str, objects: &[Value]) {
-        let revision = if self.is_release() {
-            revision.to_owned()
-        } else {
-            format!("main@sha1:{revision}")
-        };
-        let working = [
-            condition("Reconciling", "True", "Progressing"),
-            condition("Ready", "Unknown", "Progressing"),
-        ];
-        self.report(json!({"conditions": working})).await;
-        self.report(json!({"lastAttemptedRevision": revision}))
-            .await;
+        self.begin(revision).await;
+        if self.is_release() {
+            self.version += 1;
+            self.controller.apply(&self.record(self.version)).await;
+        }
 
+        let (field_manager, _) = self.controller.client.split_once('/').unwrap();
         for object in objects {
-            self.controller.apply(&self.tracked(object)).await;
+            let tracked = self.tracked(object);
+            self.applier().force(&tracked, field_manager).await;
         }
         for object in left_over(&self.applied, objects) {
-            self.controller.delete(&object).await;
+            self.applier().delete(&object).await;
         }
         self.applied = objects.to_vec();
 
-        let generation = &self.controller.read(&self.manifest).await["metadata"]["generation"];
-        let mut status = json!({"observedGeneration": generation, "conditions": [condition("Ready", "True", "Succeeded")]});
-        if self.has_inventory {
-            status["inventory"]["entries"] = objects.iter().map(inventory_entry).collect();
-        }
-        if self.is_release() {
-            self.add_release(&revision);
-            status["history"] = json!(self.releases);
-        } else {
-            status["lastAppliedRevision"] = json!(revision);
-        }
-        self.report(status).await;
+        self.finish(revision).await;
     }
 
-    /// After the manager's deletion has begun: deletes its objects, and removes the finalizer.
+    /// A reconciliation that applies nothing.
+    pub async fn fail(&self, revision: &str, reason: &str) {
+        self.begin(revision).await;
+        let failed = [
+            condition("Reconciling", "True", "ProgressingWithRetry"),
+            condition("Ready", "False", reason),
+        ];
+        self.report(json!({"conditions": failed})).await;
+    }
+
+    /// After the manager's deletion has begun: deletes its objects and Helm's records, and removes the finalizer.
     pub async fn finalize(&self) {
         for object in self.applied.iter().rev() {
-            self.controller.delete(object).await;
+            self.applier().delete(object).await;
         }
+        for version in 1..=self.version {
+            self.controller.delete(&self.record(version)).await;
+        }
+
         let patch = json!({"metadata": {"finalizers": null}});
         self.controller.patch(&self.manifest, patch).await;
     }
 
-    fn add_release(&mut self, chart_version: &str) {
-        for earlier in &mut self.releases {
-            earlier["status"] = json!("superseded");
+    /// Helm's record of a version of the release.
+    pub fn record(&self, version: usize) -> Value {
+        let name = text(&self.manifest["metadata"]["name"]);
+        let key = format!("sh.helm.release.v1.{name}.v{version}");
+        let mut record = object("v1", "Secret", name, &key);
+        record["metadata"]["labels"] = json!({"owner": "helm", "name": name, "version": version.to_string(), "status": "deployed"});
+        record["type"] = json!("helm.sh/release.v1");
+        record["stringData"] = json!({"release": "x"});
+        record
+    }
+
+    /// Flux patches its conditions first, and the rest of its status in another request.
+    async fn begin(&self, revision: &str) {
+        let working = [condition("Reconciling", "True", "Progressing")];
+        self.report(json!({"conditions": working})).await;
+
+        let attempt = if self.is_release() {
+            json!({"lastAttemptedRevision": revision, "storageNamespace": self.manifest["metadata"]["name"]})
+        } else {
+            json!({"lastAttemptedRevision": format!("main@sha1:{revision}")})
+        };
+        self.report(attempt).await;
+    }
+
+    async fn finish(&self, revision: &str) {
+        let stored = self.controller.read(&self.manifest).await;
+        let entries = Vec::from_iter(self.applied.iter().map(inventory_entry));
+        let inventory = self.has_inventory.then(|| json!({"entries": entries}));
+
+        let mut rest = json!({"observedGeneration": stored["metadata"]["generation"]});
+        if self.is_release() {
+            let name = &stored["metadata"]["name"];
+            let snapshot = json!({"name": name, "namespace": name, "version": self.version, "chartVersion": revision, "status": "deployed"});
+            self.report(json!({"history": [snapshot], "inventory": inventory}))
+                .await;
+        } else {
+            rest["lastAppliedRevision"] = json!(format!("main@sha1:{revision}"));
+            rest["inventory"] = json!(inventory);
         }
-        let release = json!({
-            "name": self.manifest["metadata"]["name"], "namespace": "flux-system",
-            "version": self.releases.len() + 1, "chartVersion": chart_version, "status": "deployed",
-        });
-        self.releases.insert(0, release);
+
+        let ready = [condition("Ready", "True", "Succeeded")];
+        self.report(json!({"conditions": ready})).await;
+        self.report(rest).await;
+    }
+
+    /// Helm's library, inside the helm-controller, sets no client name.
+    fn applier(&self) -> Writer<'a> {
+        if !self.is_release() {
+            return self.controller;
+        }
+        Writer {
+            client: "Go-http-client/2.0",
+            ..self.controller
+        }
     }
 
     fn tracked(&self, object: &Value) -> Value {
@@ -430,7 +491,7 @@ impl<'a> Flux<'a> {
         metadata["labels"][format!("{group}/namespace")] = json!("flux-system");
         if self.is_release() {
             metadata["annotations"]["meta.helm.sh/release-name"] = name.clone();
-            metadata["annotations"]["meta.helm.sh/release-namespace"] = json!("flux-system");
+            metadata["annotations"]["meta.helm.sh/release-namespace"] = name.clone();
         }
         tracked
     }

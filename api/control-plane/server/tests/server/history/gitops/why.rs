@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::Request;
-use http_body_util::Full;
 use serde_json::{Value, json};
 use types::json::{items, text};
 
 use super::tools::{self, Application, Writer, commit, config_map, git, namespace, object};
-use super::{get, git_log};
-use crate::harness::{Server, caller_as, server};
+use super::{ask, get, git_log};
+use crate::harness::{Server, server};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn why_leads_from_a_deleted_object_to_its_commit() {
@@ -107,18 +104,4 @@ async fn let_eve_read_config_maps(server: &Server) {
     let admin = Writer::person(server, "admin");
     admin.apply(&role).await;
     admin.apply(&binding).await;
-}
-
-/// With a body, it is a POST.
-async fn ask(server: &Server, user: (&str, &str), route: &str, body: Option<Value>) -> Value {
-    let request = Request::builder()
-        .method(if body.is_some() { "POST" } else { "GET" })
-        .uri(format!("/reckon/v1/{route}"))
-        .header("content-type", "application/json");
-    let body = body.map_or_default(|it| it.to_string());
-    let request = request.body(Full::new(Bytes::from(body))).unwrap();
-
-    let (code, _, answer) = server.ask(request, caller_as(Some(user))).await;
-    assert_eq!(code, 200, "{route}: {answer}");
-    answer
 }
