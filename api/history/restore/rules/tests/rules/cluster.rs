@@ -266,6 +266,10 @@ impl Cluster {
                 merge(&mut request, yaml(rest));
                 return self.run(request);
             }
+            "try" => {
+                let history = self.history.clone();
+                return history.on_trial(|| self.line(&format!("run {rest}")));
+            }
             "yes" => return self.run(self.last.questions[0].yes.request.clone()),
             "no" => return self.run(self.last.questions[0].no.request.clone()),
             "afterwards" => {
@@ -353,7 +357,7 @@ impl Cluster {
     }
 
     fn define(&mut self, group: &str, kind: &str, scope: &str) {
-        let plural = kind.to_lowercase() + "s";
+        let plural = (kind.to_lowercase() + "s").replace("rys", "ries");
         let version = yaml(
             "{name: v1, served: true, storage: true, subresources: {status: {}}, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}",
         );

@@ -8,6 +8,7 @@
 //! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
 //! | `operation NAME` | `$NAME` becomes the id of the newest write's operation |
 //! | `run YAML`, `yes`, `no`, `cure`, `afterwards` | a request for the namespace `default`; the last result's first answer, its cures, or its command for after git |
+//! | `try YAML` | a `run` whose writes are forgotten afterwards |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
 //! | `recover REVISION without-nodes` | the same with `--without-nodes` |

@@ -78,6 +78,17 @@ impl Memory {
             .push((event, state.view().clone()));
     }
 
+    /// Forgets what `act` has written.
+    pub fn on_trial<T>(&self, act: impl FnOnce() -> T) -> T {
+        let state = self.state.lock().unwrap().clone();
+        let count = self.events.lock().unwrap().len();
+        let result = act();
+
+        *self.state.lock().unwrap() = state;
+        self.events.lock().unwrap().truncate(count);
+        result
+    }
+
     fn check_retained(&self, key: &Key) -> Read<()> {
         if self.pruned.lock().unwrap().contains(&*key.resource) {
             let why = format!("the history of {} was pruned", key.resource);
