@@ -48,6 +48,10 @@ scenarios! {
     history_shows_the_part_of_a_value_that_changed: "history-shows-the-change.sh" with simulated_nodes;
     hold_list_creates_no_hold: "hold-list.sh" with simulated_nodes;
     why_names_the_refusal_of_a_deployments_pods: "why-refused-pods.sh" with simulated_nodes;
+    full_why_leads_to_the_volume_of_a_replaced_claim: "why-empty-volume.sh" with simulated_nodes;
+    why_goes_on_beyond_a_healthy_ingress: "why-healthy-ingress.sh" with simulated_nodes;
+    why_dates_each_state_by_its_own_start: "why-outage-start.sh" with simulated_nodes;
+    full_why_repairs_a_setting_with_its_checksum: "why-setting-that-crashes.sh" with an_agent, needs "helm";
     history_folds_an_operators_lease_renewals: "operator-noise.sh" with simulated_nodes;
 
     commands_use_the_kubeconfig_of_kubectl: "kubectl-comes-first.sh" with simulated_nodes;

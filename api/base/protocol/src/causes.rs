@@ -58,6 +58,9 @@ pub struct Link {
     /// If Argo CD or Flux made the change, or the deletion that led to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub managed: Option<Box<crate::ManagedBy>>,
+    /// In a diagnosis: the object is Helm's record of a release.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub helm_record: bool,
 }
 
 impl From<Change> for Link {
@@ -70,6 +73,7 @@ impl From<Change> for Link {
             diff: change.diff,
             mutations: change.mutations,
             managed: change.managed.map(Box::new),
+            helm_record: false,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What is wrong with an object and which change is behind it, and health over time.
 
 use crate::open_enum::open_enum;
-use crate::{Key, Link, LogEvent};
+use crate::{ChangeType, Key, Link, LogEvent};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -47,6 +47,9 @@ pub struct Diagnosis {
     pub symptom: Option<String>,
     /// The start of the symptom.
     pub since: Option<Point>,
+    /// The start of the fault, if that had another symptom at first. `nearby` and `later` are relative to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub onset: Option<Point>,
     /// The search for the start ended at its bound or at the horizon.
     pub since_or_earlier: bool,
     /// The pod that `reason` and `log` are about.
@@ -64,7 +67,7 @@ pub struct Diagnosis {
     pub causes: Vec<Culprit>,
     /// The caller may not read everything that the object depends on, or some of its history was not searched.
     pub partial: bool,
-    /// For a healthy object.
+    /// For a healthy object: the last period in which it was down, or else the last in which it was degraded.
     pub last_outage: Option<HealthSpan>,
     /// From the object to the dependency that failed first, if that is another.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -78,6 +81,9 @@ pub struct Diagnosis {
     /// What to do in git, if a manager made the first of `causes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<GitRepair>,
+    /// If the root is a claim that replaces another: the command that accepts its new volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accept: Option<String>,
     /// Without a recorded cause: the other faults in the namespace, the worst first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_faults: Vec<PathStep>,
@@ -90,9 +96,15 @@ pub struct Diagnosis {
     /// The changes since the symptom began; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later: Vec<Link>,
+    /// The revisions since the onset in which a user changed a failing object itself. `later` or `causes` has each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub own_later: Vec<u64>,
     /// Without a symptom: the last hour's changes of all that the object depends on; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recent: Vec<Link>,
+    /// Without a symptom or a confirmed cause: the rest of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub elsewhere: Option<Elsewhere>,
     /// New leaders, and servers that went or returned, in the outage or the ten minutes before it; oldest first. Only for a caller who may list the members.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub server_events: Vec<ServerEvent>,
@@ -105,6 +117,51 @@ pub struct Diagnosis {
     /// What the answer could not see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
+}
+
+/// What has failed and changed in the cluster, as far as the caller may read it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Elsewhere {
+    /// The newest first.
+    pub failed: Vec<FailedRoot>,
+    /// Users' last operations, newest first.
+    pub operations: Vec<RecentOperation>,
+    /// There may be more failed roots, because the search reached a bound.
+    pub truncated: bool,
+}
+
+/// The dependency that failed first, of some failed objects.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FailedRoot {
+    /// The dependency.
+    pub root: PathStep,
+    /// The other failed objects whose paths end there.
+    pub affected: Vec<Key>,
+}
+
+/// A sync, a Helm operation, a kubectl command or a single request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecentOperation {
+    /// Its newest write, without the fields.
+    pub change: Link,
+    /// For Helm and kubectl.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operation: Option<NamedOperation>,
+    /// It also wrote other objects that the caller may read.
+    pub more_objects: bool,
+}
+
+/// A Helm operation or a kubectl command.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NamedOperation {
+    /// For people, such as `Helm upgrade shop v2` or `kubectl apply`.
+    pub text: String,
+    /// An undo accepts it as `id`.
+    pub id: String,
 }
 
 /// A new leader, or a server that went or returned.
@@ -193,6 +250,22 @@ pub struct Repair {
     pub reason: String,
     /// To run in this order.
     pub commands: Vec<String>,
+    /// What the undo does to objects other than that of the cause.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub also: Vec<SideEffect>,
+    /// It takes back only a part of a Helm operation, because the caller may not undo the whole.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
+}
+
+/// What an advised undo does to one object.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SideEffect {
+    /// The object.
+    pub key: Key,
+    /// `created` if the undo brings it back.
+    pub change: ChangeType,
 }
 
 /// The advice for a change that Argo CD or Flux took from its source.
@@ -314,6 +387,12 @@ pub struct Culprit {
     pub evidence: String,
     /// The change, with the relevant fields first.
     pub change: Link,
+    /// The operation that the change is a part of, if that has other writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operation: Option<NamedOperation>,
+    /// That operation's other changes that can matter, and that count as one with this.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub together: Vec<Link>,
     /// The command that inverts it, if that is the repair.
     pub undo: Option<String>,
     /// Why that may not be enough, for people.

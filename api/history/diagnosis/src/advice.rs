@@ -3,18 +3,22 @@
 
 use std::collections::BTreeSet;
 
+use past::operation::HelmAction;
 use protocol::{ChangeType, HealthState, Repair, RepairKind, shell_quote};
 
 use crate::candidates::Candidate;
+use crate::forecast::NewFault;
 use crate::graph::Relation;
 use crate::health::{Source, defects, pods};
 use crate::inverse::{self, Inverse};
-use crate::managed::Managed;
 use crate::managed::remedy::{self, Undo};
+use crate::managed::{Managed, deletions};
 use crate::object::Decoded;
+use crate::operations::{self, Whole};
 use crate::rank::{Finding, Lead};
 use crate::reader::Reader;
-use crate::repairs::{in_namespace, repair};
+use crate::repairs::repair;
+use crate::replaced_claims::Manner;
 use crate::resources::{
     CLAIMS, DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, VOLUMES, has_pod_spec,
 };
@@ -24,6 +28,8 @@ use crate::walk::Hop;
 use crate::{caveats, forecast, restarts, status};
 
 const MAX_NAMED_PODS: usize = 20;
+/// How often a command's undo is tried again with more of its writes.
+const MAX_RETRIES: usize = 3;
 
 /// Adds to a lead its manager, its caveats, and the advice if it comes first. Only with `may_try` can that be a tested undo.
 pub fn add_to_lead(
@@ -37,6 +43,15 @@ pub fn add_to_lead(
     lead.managed = managed.as_ref().map(|it| it.report(scene.reader));
     if is_only_stuck(path, lead) {
         return;
+    }
+    if lead.finding == Finding::Replaced(Manner::SameName) {
+        // The rest of its operation has been repeated since, so only the claim is to return.
+        lead.whole = None;
+        lead.repair = deletions::return_of_claim(scene, &lead.candidate, managed.as_ref());
+        return;
+    }
+    if may_try {
+        operations::read_command(scene, lead);
     }
     let Some(managed) = managed else {
         lead.repair = of_lead(scene, path, lead, may_try, sandboxes);
@@ -111,10 +126,11 @@ fn of_lead(
     lead.caveats = caveats::of(scene, hop, lead);
     let candidate = &lead.candidate;
     let victim = match lead.finding {
-        Finding::Cures(at) => &path[at],
-        _ => hop,
+        Finding::Cures(at) => at,
+        _ => lead.hop,
     };
-    if lead.is_bystander || !candidate.event.actor.is_user() || victim.onset.has_never_worked() {
+    let is_new = path[victim].onset.has_never_worked();
+    if lead.is_bystander || !candidate.event.actor.is_user() || is_new {
         return None;
     }
     if let Some(restart) =
@@ -129,30 +145,45 @@ fn of_lead(
     ) || !caveats::repeaters(scene, lead).is_empty()
         || caveats::erased_data(candidate)
         || caveats::deleted_dead_node(candidate);
-    if is_futile || deletes_a_need(path, lead) {
+    if is_futile || deletes_a_need(path, victim, lead) {
         return None;
     }
-    let outcome =
-        (may_try && lead.is_confirmed()).then(|| try_undo(scene, victim, candidate, sandboxes));
-    let undo = undo_command(scene, candidate);
-    match outcome.flatten() {
-        Some(Ok(())) => {
-            let commands = match caveats::why_pods_stay(scene, hop, candidate) {
-                None => vec![undo],
-                Some(_) if undo_can_restart(scene, hop, candidate) => vec![undo + " --restart"],
-                Some(_) => [undo].into_iter().chain(replace_pods(scene, hop)).collect(),
-            };
-            Some(repair(RepairKind::Undo, String::new(), commands))
+
+    // No sandbox knows a volume's data.
+    let may_try = may_try && lead.is_confirmed() && !matches!(lead.finding, Finding::Replaced(_));
+    let outcome = may_try.then(|| try_with_needed_writes(scene, path, victim, lead, sandboxes));
+    let undo = operations::undo(scene, lead);
+    let (kind, commands) = match outcome.flatten() {
+        Some(Ok(())) => (RepairKind::Undo, with_new_pods(scene, hop, lead, &undo)),
+        Some(Err(NewFault { key, text, .. })) => {
+            lead.caveats
+                .push(format!("its undo would break {key}: {text}"));
+            return None;
         }
-        Some(Err(harm)) => {
-            lead.caveats.push(harm);
-            None
+        None => (RepairKind::DryRun, vec![undo.command + " --dry-run"]),
+    };
+
+    if let Some(whole) = &undo.part_of {
+        let caveat = format!("this is only a part of {whole}, because you may not undo all of it");
+        lead.caveats.insert(0, caveat);
+    }
+    Some(Repair {
+        also: undo.also,
+        partial: undo.part_of.is_some(),
+        ..repair(kind, String::new(), commands)
+    })
+}
+
+/// The commands of an undo that also replaces the pods which would keep the fault.
+fn with_new_pods(scene: Scene, hop: &Hop, lead: &Lead, undo: &operations::Undo) -> Vec<String> {
+    let command = undo.command.clone();
+    let mut changes = lead.changes();
+    match changes.find(|it| caveats::why_pods_stay(scene, hop, it).is_some()) {
+        None => vec![command],
+        Some(change) if !undo.is_helms && undo_can_restart(scene, hop, change) => {
+            vec![command + " --restart"]
         }
-        None => Some(repair(
-            RepairKind::DryRun,
-            String::new(),
-            [undo + " --dry-run"],
-        )),
+        Some(_) => Vec::from_iter([command].into_iter().chain(replace_pods(scene, hop))),
     }
 }
 
@@ -196,48 +227,79 @@ pub fn has_expired(scene: Scene, hop: &Hop) -> bool {
     })
 }
 
-fn undo_command(scene: Scene, candidate: &Candidate) -> String {
-    let fields = candidate.only_fields().into_iter();
-    let fields = String::from_iter(fields.map(|path| format!(" --field {}", shell_quote(&path))));
-    let command = format!("reckon undo {}{fields}", candidate.event.last);
-    in_namespace(scene, command, &candidate.key().namespace)
-}
-
 /// Whether the undo would delete an object of the path, or the dependency that the change created. What only restricts it may go.
-fn deletes_a_need(path: &[Hop], lead: &Lead) -> bool {
+fn deletes_a_need(path: &[Hop], victim: usize, lead: &Lead) -> bool {
+    if matches!(lead.finding, Finding::Replaced(_)) {
+        return false;
+    }
+
     let is_needed = |relation: Option<Relation>| !relation.is_some_and(Relation::restricts);
     let candidate = &lead.candidate;
-    let changes = candidate.event.happened.changes().iter();
-    let mut created = changes.filter(|it| it.before == 0).map(|it| &it.key);
-    let is_on_path = created.any(|key| {
-        path.iter()
-            .any(|hop| hop.key == *key && is_needed(hop.relation))
-    });
+    let has_created_one = |hops: &[Hop]| {
+        let further = lead.further().iter().map(|it| &it.record);
+        let records = candidate.event.happened.changes().iter().chain(further);
+        let mut created = records.filter(|it| it.before == 0);
+        created.any(|record| {
+            hops.iter()
+                .any(|hop| hop.key == record.key && is_needed(hop.relation))
+        })
+    };
+
+    // The release's earlier version did without the dependencies that an upgrade has added.
+    let helm = lead.whole.as_ref().and_then(Whole::helm);
+    if helm.is_some_and(|it| it.action != HelmAction::Install) && !lead.further().is_empty() {
+        return has_created_one(&path[..=victim]);
+    }
+
     let relation = candidate.dependency.relation.or(path[lead.hop].relation);
-    is_on_path || (candidate.change == ChangeType::Created && is_needed(relation))
+    has_created_one(path) || (candidate.change == ChangeType::Created && is_needed(relation))
 }
 
-/// The error says what the undo would break. None if a sandbox cannot tell.
+/// Like `try_undo`. It adds to the lead those writes of its command without which the undo would break the failing object.
+fn try_with_needed_writes(
+    scene: Scene,
+    path: &[Hop],
+    victim: usize,
+    lead: &mut Lead,
+    sandboxes: Sandboxes,
+) -> Option<Result<(), NewFault>> {
+    let mut outcome = try_undo(scene, &path[victim], lead, sandboxes);
+    for _ in 0..MAX_RETRIES {
+        let Some(Err(harm)) = &outcome else {
+            break;
+        };
+        if !operations::take_needed(scene, path, lead, harm) {
+            break;
+        }
+        outcome = try_undo(scene, &path[victim], lead, sandboxes);
+    }
+    outcome
+}
+
+/// The error is what the undo would break. None if a sandbox cannot tell.
 fn try_undo(
     scene: Scene,
     victim: &Hop,
-    candidate: &Candidate,
+    lead: &Lead,
     sandboxes: Sandboxes,
-) -> Option<Result<(), String>> {
+) -> Option<Result<(), NewFault>> {
     // The inverse of a cascade has more objects than its event, and no sandbox knows a volume's data.
+    let candidate = &lead.candidate;
+    let writes = || std::iter::once(&candidate.version).chain(lead.further());
     let is_cascade = candidate.event.last != candidate.version.event.last;
-    if is_cascade
-        || (candidate.change == ChangeType::Deleted
-            && [CLAIMS, VOLUMES].contains(&&*candidate.key().resource))
-    {
+    let has_deleted_data =
+        writes().any(|it| !it.is_alive() && [CLAIMS, VOLUMES].contains(&&*it.record.key.resource));
+    if is_cascade || has_deleted_data {
         return None;
     }
+
+    let events = Vec::from_iter(writes().map(|it| &*it.event));
     let reader = Reader::new(scene.reader.records);
     let scene = scene.read_by(&reader);
     let Inverse {
         objects,
         has_conflict,
-    } = inverse::of_event(scene, &candidate.event, &candidate.only_fields())?;
+    } = inverse::of_events(scene, &events, &candidate.only_fields())?;
     if has_conflict {
         return None;
     }
@@ -258,10 +320,7 @@ fn try_undo(
     }
     let harm = forecast::new_faults(scene, [&*before, &*after], &namespaces, &written)?;
     reader.take_unseen().ok()?;
-    Some(match harm.first() {
-        Some(harm) => Err(format!("its undo would break {}: {}", harm.key, harm.text)),
-        None => Ok(()),
-    })
+    Some(harm.into_iter().next().map_or(Ok(()), Err))
 }
 
 /// Whether `undo --restart` replaces the failing pods. It does not know what a webhook gave them, and respects `OnDelete`.

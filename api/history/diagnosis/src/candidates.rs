@@ -103,6 +103,11 @@ impl Candidate {
         self.is_own() && self.lines.iter().any(|it| it.path.starts_with("spec."))
     }
 
+    /// Whether a user has changed the failing object since the onset. An answer never leaves that out.
+    pub fn is_own_later(&self) -> bool {
+        self.timing == Timing::Later && self.is_own() && self.event.actor.is_user()
+    }
+
     pub fn is_own(&self) -> bool {
         matches!(self.dependency.relation, None | Some(Relation::OwnedBy))
             && !self.dependency.is_remote
@@ -334,7 +339,7 @@ fn of_object(scene: Scene, key: &Key, dependency: &Dependency, window: Window) -
             .filter_map(|it| read(scene, it, dependency, timing))
             .filter(|it| {
                 unlikely += usize::from(it.is_unlikely);
-                !it.is_unlikely || unlikely <= MAX_UNLIKELY_EDITS
+                !it.is_unlikely || it.is_own_later() || unlikely <= MAX_UNLIKELY_EDITS
             });
         for mut candidate in edits.by_ref().take(MAX_EDITS) {
             if timing == Timing::Later || still_stands(scene, &mut candidate, after, window.onset) {

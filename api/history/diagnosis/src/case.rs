@@ -3,29 +3,30 @@
 use std::collections::BTreeSet;
 
 use eventstore::Key;
-use past::{Read, diff};
+use past::Read;
 use protocol::{
-    Certainty, ChangeType, Culprit, Diagnosis, HealthState, Link, PathStep, Repair, RepairKind,
-    Unseen,
+    Certainty, Culprit, Diagnosis, HealthState, Link, PathStep, Repair, RepairKind, Unseen,
 };
 use types::error::shortened;
 
-use crate::candidates::{self, Candidate, Timing};
-use crate::graph::Relation;
+use crate::candidates::{Candidate, Timing};
 use crate::health::{Run, pods};
-use crate::managed::{Managed, deletions};
-use crate::onset::{self, Onset};
+use crate::links::{self, MAX_LISTED, change, link, newest};
+use crate::onset::Onset;
+use crate::operations::{self, Whole};
 use crate::rank::{self, Finding, Lead};
 use crate::records::Records;
-use crate::resources::{NODES, PODS};
+use crate::resources::{NAMESPACES, NODES, PODS};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::verdict::{self, Sandboxes};
 use crate::walk::{Hop, Walk, Walker};
-use crate::{advice, before_recording, graph, managed_objects, node_disks, surroundings};
+use crate::{
+    advice, before_recording, elsewhere, field_order, graph, managed_objects, node_disks, outages,
+    surroundings,
+};
 
 const MAX_CAUSES: usize = 3;
-const MAX_LISTED: usize = 5;
 /// The candidates that a log can still move to the top.
 const MAX_LEADS: usize = 32;
 
@@ -50,7 +51,7 @@ pub(crate) struct Context {
 impl Case {
     /// None for an object that is gone, or that has no fault, no status and no dependency.
     pub fn open(scene: Scene, key: &Key, sandboxes: Sandboxes) -> Read<Option<Self>> {
-        let mut start = Hop::of(scene, key);
+        let mut start = Hop::of(scene, key).or_replaced(scene);
         let is_plain =
             |it: &_| start.fault.is_none() && graph::edges(scene, it, Stage::ALL).is_empty();
         let Some(object) = start
@@ -90,9 +91,15 @@ impl Case {
             lists_changes: is_namespaced,
             lists_faults: is_namespaced,
         };
-        let replaced = deletions::of_replaced_claim(scene, &object);
         let mut case = Self::of_walk(scene, Walker::new(scene).walk(start), context, sandboxes)?;
-        case.diagnosis.repair = case.diagnosis.repair.or(replaced);
+
+        // The answer for a namespace is the survey of its contents.
+        let is_explained = case.leads.iter().any(Lead::is_confirmed);
+        if case.path[0].fault.is_none() && !is_explained && key.resource != NAMESPACES {
+            let is_shown = |key: &Key| case.path.iter().any(|it| it.key == *key);
+            case.diagnosis.elsewhere = Some(elsewhere::of(scene, &is_shown));
+            case.add_unseen(scene.reader.take_unseen()?);
+        }
         Ok(Some(case))
     }
 
@@ -104,7 +111,9 @@ impl Case {
     ) -> Read<Self> {
         let Walk { path, branches } = walk;
         let mut leads = rank::leads(scene, &path);
+        operations::join(scene, &mut leads);
         verdict::test(scene, &path, &mut leads, sandboxes);
+        operations::join_untested(&mut leads);
         rank::sort(&mut leads, &path, "");
         let mut case = Self {
             managers: Vec::new(),
@@ -134,9 +143,9 @@ impl Case {
             case.diagnosis.last_outage = start
                 .object
                 .as_ref()
-                .and_then(|it| onset::last_outage(scene, it));
+                .and_then(|it| outages::last(scene, it));
             if !case.leads.iter().any(Lead::is_confirmed) {
-                case.diagnosis.recent = recent(scene, &case.path[..1]);
+                case.diagnosis.recent = links::recent(scene, &case.path[..1]);
             }
         }
         case.look_around(scene, context, &branches);
@@ -147,16 +156,19 @@ impl Case {
 
     /// Moves the later changes, the triggers and the least likely changes from the leads to their own lists.
     fn set_aside(&mut self, scene: Scene) {
-        let later = self.leads.extract_if(.., |it| {
-            it.candidate.timing == Timing::Later && !it.is_confirmed()
-        });
-        let mut later = Vec::from_iter(later.map(|it| it.candidate));
-        later.retain(|it| {
-            !it.is_unlikely && it.dependency.relation != Some(Relation::SharesRoomWith)
-        });
-        self.diagnosis.later = newest(scene, later);
+        let is_later = |it: &Lead| it.candidate.timing == Timing::Later;
+        let later = self.leads.iter().filter(|it| is_later(it));
+        let later = Vec::from_iter(later.map(|it| it.candidate.clone()));
+        let own = later.iter().filter(|it| it.is_own_later());
+        self.diagnosis.own_later = own.map(|it| it.event.last).collect();
+        self.diagnosis.later = links::later(scene, later);
+        self.leads.retain(|it| !is_later(it) || it.is_confirmed());
+
+        // Of an operation with a setting and its checksum, the setting is shown first.
         let is_restart = |it: &mut Lead| {
-            it.finding == Finding::Exposed || (it.candidate.is_restart() && !it.is_confirmed())
+            let has_more = it.changes().any(|it| !it.is_restart() && !it.is_unlikely);
+            it.finding == Finding::Exposed
+                || (it.candidate.is_restart() && (has_more || !it.is_confirmed()))
         };
         let restarts = self
             .leads
@@ -231,7 +243,11 @@ impl Case {
         {
             let listed = self.diagnosis.triggers.iter().chain(&self.diagnosis.recent);
             let listed = BTreeSet::from_iter(listed.map(|it| it.event.revision));
-            let changes = surroundings::changes(scene, hop, &|revision| listed.contains(&revision));
+            let first = self.leads.first().and_then(|it| it.whole.as_ref());
+            let is_shown = |revision| {
+                listed.contains(&revision) || first.is_some_and(|it| it.covers(revision))
+            };
+            let changes = surroundings::changes(scene, hop, &is_shown);
             let nearby = &mut self.diagnosis.nearby;
             nearby.extend(changes.iter().map(|it| link(scene, it)));
             nearby.sort_by_key(|it| std::cmp::Reverse(it.event.revision));
@@ -306,7 +322,12 @@ impl Case {
         .join("\n");
         rank::sort(&mut self.leads, &self.path, &log);
         self.withdraw_guess(&log);
-        let mut causes = self.causes(records, &log);
+        let shown = self.shown(&log);
+        let mut causes = Vec::from_iter(shown.iter().map(|it| self.culprit(records, it, &log)));
+        let covered = BTreeSet::from_iter(shown.iter().flat_map(|lead| {
+            let further = lead.further().iter().map(|it| it.event.last);
+            further.chain([lead.candidate.event.last])
+        }));
         let reporter = self.reporter();
         let first = causes.first().and(self.leads.first());
         let of_lead = first.and_then(|it| it.repair.clone());
@@ -341,9 +362,22 @@ impl Case {
                 .causes
                 .iter()
                 .all(|it| it.change.event.revision != link.event.revision)
+                && !covered.contains(&link.event.revision)
         };
         diagnosis.nearby.retain(is_new);
-        diagnosis.nearby.truncate(MAX_LISTED);
+        diagnosis.triggers.retain(is_new);
+        // The table has the later writes of a cause's operation, but not that cause again.
+        let is_cause = |revision: u64| {
+            diagnosis
+                .causes
+                .iter()
+                .any(|it| it.change.event.revision == revision)
+        };
+        diagnosis.later.retain(|it| !is_cause(it.event.revision));
+        links::truncate(&mut diagnosis.nearby);
+
+        let start = &self.path[0].onset;
+        let last = &self.path[self.path.len() - 1];
         let mut diagnosis = Diagnosis {
             state: self.path[0].state.clone(),
             repair,
@@ -351,7 +385,9 @@ impl Case {
             run: steps[reporter].run.take(),
             symptom: steps[0].symptom.clone(),
             since: steps[0].since.clone(),
-            since_or_earlier: self.path[0].onset.or_earlier,
+            onset: start.changed.as_ref().and(start.first_point()),
+            since_or_earlier: start.or_earlier && start.changed.is_none(),
+            accept: last.predecessor.as_ref().map(|it| it.acceptance(&last.key)),
             pod: steps[reporter].pod.take(),
             reason: steps[reporter].reason.take(),
             no_log: own.as_ref().err().cloned(),
@@ -361,6 +397,9 @@ impl Case {
             ..diagnosis
         };
         managed_objects::put_in_front(&self.managers, &self.path[0], &mut diagnosis);
+        // A manager's own symptom may be the older one.
+        let since = diagnosis.since.as_ref().map(|it| it.revision);
+        diagnosis.onset.take_if(|it| Some(it.revision) >= since);
         diagnosis
     }
 
@@ -380,8 +419,9 @@ impl Case {
         }
     }
 
-    fn causes(&self, records: &dyn Records, log: &str) -> Vec<Culprit> {
-        let (path, mut seen) = (&self.path, BTreeSet::new());
+    /// The leads that the answer names, one for each change.
+    fn shown(&self, log: &str) -> Vec<&Lead> {
+        let path = &self.path;
         let Some(first) = self
             .leads
             .first()
@@ -390,7 +430,8 @@ impl Case {
             return Vec::new();
         };
         let is_rival = |it: &&Lead| {
-            if first.is_confirmed() {
+            // Whether a program fails for lack of its data is a guess.
+            if first.is_confirmed() && !matches!(first.finding, Finding::Replaced(_)) {
                 it.is_confirmed()
             } else if it.candidate.is_unlikely {
                 first.candidate.is_unlikely
@@ -401,40 +442,53 @@ impl Case {
                             .contains(&it.candidate.timing))
             }
         };
-        let shown = Vec::from_iter(
-            self.leads
-                .iter()
-                .filter(is_rival)
-                .filter(|it| seen.insert(it.candidate.event.last))
-                .take(MAX_CAUSES),
-        );
-        let culprit = |lead: &&Lead| {
-            let doubt = self.doubt(lead);
-            Culprit {
-                certainty: match doubt {
-                    None => Certainty::Recorded,
-                    Some(_) => Certainty::Suspect,
-                },
-                evidence: lead.evidence(path, log) + doubt.unwrap_or_default(),
-                change: Link {
-                    managed: lead.managed.clone(),
-                    ..change(records, &lead.candidate)
-                },
-                undo: None,
-                caveats: lead.caveats.clone(),
+
+        let mut shown = Vec::<&Lead>::new();
+        for lead in self.leads.iter().filter(is_rival) {
+            let event = lead.candidate.event.last;
+            if shown.len() < MAX_CAUSES && !shown.iter().any(|it| it.covers(event)) {
+                shown.push(lead);
             }
+        }
+        shown
+    }
+
+    fn culprit(&self, records: &dyn Records, lead: &Lead, log: &str) -> Culprit {
+        let ordered = |candidate: &Candidate| {
+            let mut candidate = candidate.clone();
+            field_order::sort(&mut candidate.lines, &self.path, log);
+            change(records, &candidate)
         };
-        shown.iter().map(culprit).collect()
+
+        let doubt = self.doubt(lead);
+        let together = lead.changes().skip(1).take(MAX_LISTED);
+        Culprit {
+            certainty: match doubt {
+                None => Certainty::Recorded,
+                Some(_) => Certainty::Suspect,
+            },
+            evidence: lead.evidence(&self.path, log) + doubt.unwrap_or_default(),
+            change: Link {
+                managed: lead.managed.clone(),
+                ..ordered(&lead.candidate)
+            },
+            operation: lead.whole.as_ref().and_then(Whole::name),
+            together: together.map(ordered).collect(),
+            undo: None,
+            caveats: lead.caveats.clone(),
+        }
     }
 
     /// What keeps a lead from being the cause, to follow its evidence. None if nothing does.
     fn doubt(&self, lead: &Lead) -> Option<&'static str> {
         let candidate = &lead.candidate;
-        let is_rival =
-            |it: &Lead| it.is_confirmed() && it.candidate.event.last != candidate.event.last;
+        let is_rival = |it: &Lead| it.is_confirmed() && !lead.covers(it.candidate.event.last);
         match () {
             () if !lead.is_confirmed()
-                || matches!(lead.finding, Finding::Reconnects(_) | Finding::Deleted) =>
+                || matches!(
+                    lead.finding,
+                    Finding::Reconnects(_) | Finding::Deleted | Finding::Replaced(_)
+                ) =>
             {
                 Some("")
             }
@@ -465,64 +519,6 @@ pub(crate) fn step(hop: &Hop) -> PathStep {
         log: Vec::new(),
         run: fault.and_then(|it| Some(it.run.as_ref()?.into())),
     }
-}
-
-fn link(scene: Scene, candidate: &Candidate) -> Link {
-    let reader = scene.reader;
-    Link {
-        managed: Managed::of_candidate(reader, candidate).map(|it| it.report(reader)),
-        ..change(reader.records, candidate)
-    }
-}
-
-/// Without its manager.
-fn change(records: &dyn Records, candidate: &Candidate) -> Link {
-    Link {
-        event: records.describe(&candidate.event),
-        key: Some(candidate.key().into()),
-        change_revision: Some(candidate.version.record.revision),
-        change: Some(candidate.change.clone()),
-        diff: Some(
-            candidate
-                .lines
-                .iter()
-                .chain(&candidate.other_lines)
-                .take(diff::LINES_MAX)
-                .cloned()
-                .collect(),
-        ),
-        ..Link::default()
-    }
-}
-
-fn newest(scene: Scene, mut candidates: Vec<Candidate>) -> Vec<Link> {
-    candidates.sort_by_key(|it| std::cmp::Reverse(it.event.last));
-    candidates.dedup_by_key(|it| it.event.last);
-    if candidates.len() > MAX_LISTED {
-        scene.reader.miss(
-            &protocol::UnseenReason::Limit,
-            format!("{} more changes", candidates.len() - MAX_LISTED),
-        );
-    }
-    candidates
-        .iter()
-        .take(MAX_LISTED)
-        .map(|it| link(scene, it))
-        .collect()
-}
-
-/// The last hour's changes of all that some healthy objects depend on, since their own creation.
-pub(crate) fn recent(scene: Scene, hops: &[Hop]) -> Vec<Link> {
-    let of_hop = |hop: &Hop| {
-        let mut found = candidates::of(scene, hop);
-        let created = hop.object.as_ref().map(|it| it.stored.stamps.created);
-        found.retain(|it| !it.is_unlikely);
-        found.retain(|it| {
-            it.change != ChangeType::Created || (!it.is_own() && Some(it.event.time) > created)
-        });
-        found
-    };
-    newest(scene, hops.iter().flat_map(of_hop).collect())
 }
 
 /// The event by which a root stopped being ready, if it is a node. The loss of its session is the recorded reason for that.

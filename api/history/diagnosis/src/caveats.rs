@@ -19,7 +19,8 @@ pub fn of(scene: Scene, hop: &Hop, lead: &Lead) -> Vec<String> {
     let candidate = &lead.candidate;
     let mut caveats = Vec::new();
     let failing = hop.fault.as_ref().and_then(|it| it.pod.as_ref());
-    if let Some((why, pod)) = why_pods_stay(scene, hop, candidate).zip(failing) {
+    let why = lead.changes().find_map(|it| why_pods_stay(scene, hop, it));
+    if let Some((why, pod)) = why.zip(failing) {
         caveats.push(format!(
             "{why}; after the undo, replace the failing pods, such as {}",
             pod.key()

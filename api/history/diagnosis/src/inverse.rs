@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use eventstore::{Envelope, Folded, Intent};
+use eventstore::{ChangeRecord, Envelope, Folded, Intent};
 use past::desired::{desired_state, with_body};
 use past::revert;
 
@@ -10,7 +10,7 @@ use crate::records::Replacement;
 use crate::resources::SECRETS;
 use crate::scene::Scene;
 
-/// Of one event.
+/// Of one undo.
 const MAX_CHANGES: usize = 500;
 
 #[derive(Default)]
@@ -20,28 +20,50 @@ pub struct Inverse {
     pub has_conflict: bool,
 }
 
-/// None if the caller does not see all of the event, or if one of its changes cannot be taken out.
-pub fn of_event(scene: Scene, event: &Envelope, only_fields: &[String]) -> Option<Inverse> {
-    let records = event.happened.changes();
-    (records.len() <= MAX_CHANGES).then_some(())?;
+/// None if the caller does not see all of the events, or if one of their changes cannot be taken out.
+pub fn of_events(scene: Scene, events: &[&Envelope], only_fields: &[String]) -> Option<Inverse> {
+    let mut records = Vec::new();
+    for event in events {
+        // A request that creates an object also updates the usage of its quotas.
+        let is_charge = |before: u64| event.intent == Intent::Create && before > 0;
+        let changes = event.happened.changes().iter();
+        records.extend(changes.filter(|it| !it.key.hidden() && !is_charge(it.before)));
+    }
+    of_records(scene, records, only_fields)
+}
+
+/// Several changes of one object count as one, from its first version to its last.
+pub fn of_records(
+    scene: Scene,
+    mut records: Vec<&ChangeRecord>,
+    only_fields: &[String],
+) -> Option<Inverse> {
+    records.sort_by_key(|it| it.revision);
+    records.dedup_by_key(|it| it.revision);
+    if records.len() > MAX_CHANGES {
+        return None;
+    }
+
+    let reader = scene.reader;
+    let mut changes = Vec::<Folded>::new();
+    for record in records {
+        if !reader.sees(&record.key, record.revision) {
+            return None;
+        }
+        let change = reader.retained(&record.key, reader.past.change(record))?;
+        match changes.iter_mut().find(|it| it.key == change.key) {
+            Some(first) => {
+                first.revision = change.revision;
+                first.after = change.after;
+            }
+            None => changes.push(change),
+        }
+    }
+
     let mut inverse = Inverse::default();
-    // A request that creates an object also updates the usage of its quotas.
-    let is_charge = |before: u64| event.intent == Intent::Create && before > 0;
-    for record in records
-        .iter()
-        .filter(|it| !it.key.hidden() && !is_charge(it.before))
-    {
-        scene
-            .reader
-            .sees(&record.key, record.revision)
-            .then_some(())?;
-        let change = scene
-            .reader
-            .retained(&record.key, scene.reader.past.change(record))?;
-        inverse.has_conflict |= has_conflict(scene, &change);
-        inverse
-            .objects
-            .push(of_change(scene, &change, only_fields)?);
+    for change in &changes {
+        inverse.has_conflict |= has_conflict(scene, change);
+        inverse.objects.push(of_change(scene, change, only_fields)?);
     }
     Some(inverse)
 }
@@ -53,6 +75,9 @@ pub fn of_change(scene: Scene, change: &Folded, only_fields: &[String]) -> Optio
     let (Some(before), Some(after)) = (&change.before, after) else {
         return Some((key.clone(), change.before.clone()));
     };
+    if before.uid() != after.uid() {
+        return Some((key.clone(), Some(before.clone())));
+    }
     let now = scene.get(key)?.stored;
     // A Secret's values are sealed together, so only its last change can be taken out alone.
     if key.resource == SECRETS {

@@ -2,7 +2,7 @@
 //!
 //! `graph` gives an object's dependencies at any revision, and `health` its fault. `walk` follows faults to the one that began first,
 //! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], `advice` chooses a repair, and
-//! `case` words the answer. `managed` goes on from what Argo CD or Flux did to the commit or the person,
+//! `case` words the answer. `operations` joins the writes of one Helm operation or kubectl command. `managed` goes on from what Argo CD or Flux did to the commit or the person,
 //! and `managed_objects` from a manager to what fails among its objects.
 //! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan, and `harm` for an undo.
 //! `reach` narrows both to what a change can affect, and `release` has what the gate needs besides.
@@ -13,6 +13,8 @@ mod before_recording;
 mod candidates;
 mod case;
 mod caveats;
+mod elsewhere;
+mod field_order;
 mod fields;
 pub mod forecast;
 mod graph;
@@ -20,11 +22,14 @@ pub mod harm;
 mod health;
 mod impact;
 mod inverse;
+mod links;
 mod managed;
 mod managed_objects;
 mod node_disks;
 mod object;
 mod onset;
+mod operations;
+mod outages;
 mod outsiders;
 mod policies;
 mod rank;
@@ -33,6 +38,7 @@ mod reader;
 mod records;
 mod release;
 mod repairs;
+mod replaced_claims;
 pub mod resources;
 mod restarts;
 mod scene;

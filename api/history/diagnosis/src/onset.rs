@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use eventstore::{Envelope, Intent, Key, Time};
 use past::Version;
-use protocol::{Health, HealthSpan, Point};
+use protocol::{Health, Point};
 use types::json::text;
 
 use crate::before_recording;
@@ -31,6 +31,8 @@ const MAX_STATES: usize = 32;
 pub struct Onset {
     /// The first event with the fault, as far as the search went.
     pub first: Option<Arc<Envelope>>,
+    /// The start of the present symptom, if the fault began with another.
+    pub changed: Option<Arc<Envelope>>,
     /// The search ended at a bound or at the horizon.
     pub or_earlier: bool,
     /// The last revision without the fault. None if the object has never worked, or if that is not known.
@@ -56,7 +58,14 @@ impl Onset {
         self.first.is_some() && !self.or_earlier && self.good.is_none() && self.tested.is_none()
     }
 
+    /// The start of the present symptom.
     pub fn point(&self) -> Option<Point> {
+        let changed = self.changed.as_ref().map(|it| Point::of(it));
+        changed.or_else(|| self.first_point())
+    }
+
+    /// The start of the fault.
+    pub fn first_point(&self) -> Option<Point> {
         let mut point = Point::of(self.first.as_ref()?);
         point.source_time = self.dated.map(before_recording::at).or(point.source_time);
         Some(point)
@@ -116,7 +125,10 @@ fn of_time(scene: Scene, time: Time) -> Onset {
 }
 
 /// Back to the object's creation.
-fn versions<'a>(scene: Scene<'a>, key: &'a Key) -> impl Iterator<Item = (Version, Decoded)> + 'a {
+pub fn versions<'a>(
+    scene: Scene<'a>,
+    key: &'a Key,
+) -> impl Iterator<Item = (Version, Decoded)> + 'a {
     let (mut bytes, mut is_done) = (0, false);
     scene
         .reader
@@ -170,11 +182,23 @@ fn of_status(scene: Scene, object: &Decoded) -> Onset {
         ..Onset::default()
     };
     let mut end = (scene.at, scene.time);
+    let present = status::symptom(object.resource(), object);
+    let mut oldest_alike = None;
     for (Version { event, record }, version) in versions(scene, object.key()) {
-        let (then, is_bad) = (
-            scene.earlier(event.last),
-            status::symptom(object.resource(), &version).is_some(),
-        );
+        let then = scene.earlier(event.last);
+        let symptom = status::symptom(object.resource(), &version);
+        let is_bad = symptom.is_some();
+        if let Some((present, symptom)) = present.as_ref().zip(symptom.as_ref())
+            && onset.good.is_none()
+            && onset.changed.is_none()
+        {
+            if is_same_state(present, symptom) {
+                oldest_alike = Some(event.clone());
+            } else {
+                onset.changed = oldest_alike.take();
+            }
+        }
+
         // Between two failing templates, a rollout has a moment without an unavailable pod.
         let is_bad = is_bad || (onset.first.is_some() && is_between_templates(&version));
         let mut ready = if is_bad || !has_pod_spec(object.resource()) {
@@ -226,6 +250,11 @@ fn of_status(scene: Scene, object: &Decoded) -> Onset {
         }
     }
     onset
+}
+
+/// An object that is down stays so whatever its numbers. Each count of a degraded one is a state of its own.
+fn is_same_state(one: &status::Symptom, other: &status::Symptom) -> bool {
+    one == other || (one.0 == Health::Down && other.0 == Health::Down)
 }
 
 fn is_between_templates(object: &Decoded) -> bool {
@@ -351,38 +380,4 @@ fn of_defect(scene: Scene, object: &Decoded, defect: &Defect) -> Onset {
         onset.first = Some(event);
     }
     onset
-}
-
-/// The last period in which a healthy object was not, apart from its first start.
-pub fn last_outage(scene: Scene, object: &Decoded) -> Option<HealthSpan> {
-    let reporter = health::reporter(scene, object)?;
-    let (mut outage, mut later) = (None::<HealthSpan>, None);
-    for (version, object) in versions(scene, reporter.key()) {
-        let (from, to) = (
-            Point::of(&version.event),
-            later.replace(Point::of(&version.event)),
-        );
-        match (status::symptom(object.resource(), &object), &mut outage) {
-            (None, None) => {}
-            (None, Some(_)) => break,
-            (Some(_), _) if version.record.before == 0 => return None,
-            (Some((health, symptom)), found @ None) => {
-                *found = Some(HealthSpan {
-                    health,
-                    state: status::state(object.resource(), &object),
-                    symptom,
-                    rollout: false,
-                    from,
-                    to,
-                })
-            }
-            (Some((health, symptom)), Some(span)) => {
-                span.from = from;
-                if health == Health::Down {
-                    (span.health, span.symptom) = (health, symptom);
-                }
-            }
-        }
-    }
-    outage
 }

@@ -1,18 +1,21 @@
 //! Orders the candidates of a path, and says what links each to the fault. The order is a heuristic, and makes no change a cause.
 
+use past::Version;
 use protocol::{ChangeType, FieldChange, GitRepair, ManagedBy, Repair};
 
 use crate::candidates::{self, Candidate, Timing};
 use crate::fields;
 use crate::graph::Relation;
 use crate::health::pods;
+use crate::operations::Whole;
+use crate::replaced_claims::Manner;
 use crate::resources::has_pod_spec;
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::walk::Hop;
 
 /// A shorter name or value is in a text by chance.
-const MIN_WORD_BYTES: usize = 3;
+pub const MIN_WORD_BYTES: usize = 3;
 /// An operator passes a change on within this time.
 const COPY_MS: i64 = 600_000;
 
@@ -33,10 +36,15 @@ pub enum Finding {
     Reported,
     /// It is the deletion that the fault consists of.
     Deleted,
+    /// It took the earlier claim from the workload.
+    Replaced(Manner),
 }
 
+#[derive(Clone)]
 pub struct Lead {
     pub candidate: Candidate,
+    /// The Helm operation or the kubectl command that made the change.
+    pub whole: Option<Whole>,
     /// The hop whose dependency it changed.
     pub hop: usize,
     /// It was in place while the next hop still worked.
@@ -65,7 +73,13 @@ pub fn leads(scene: Scene, path: &[Hop]) -> Vec<Lead> {
         .rev()
         .filter(|(_, it)| it.fault.is_some())
     {
-        let found = candidates::of(scene, hop);
+        let (found, finding) = match &hop.predecessor {
+            Some(earlier) => (
+                Vec::from_iter(candidates::unrelated(scene, earlier.cause.clone())),
+                Finding::Replaced(earlier.manner),
+            ),
+            None => (candidates::of(scene, hop), Finding::Untried),
+        };
         let last = found
             .iter()
             .filter(|it| it.timing == Timing::Untested && !it.is_unlikely)
@@ -92,12 +106,13 @@ pub fn leads(scene: Scene, path: &[Hop]) -> Vec<Lead> {
                 });
             leads.push(Lead {
                 candidate,
+                whole: None,
                 hop: at,
                 is_bystander,
                 is_last,
                 is_first_use,
                 is_passed_on: false,
-                finding: Finding::Untried,
+                finding: finding.clone(),
                 caveats: Vec::new(),
                 repair: None,
                 git: None,
@@ -154,6 +169,22 @@ impl Lead {
             self.finding,
             Finding::Untried | Finding::Remains | Finding::Exposed | Finding::Copied
         )
+    }
+
+    /// The writes of other events that its undo takes back too.
+    pub fn further(&self) -> &[Version] {
+        self.whole.as_ref().map_or(&[], Whole::further)
+    }
+
+    /// Whether its undo takes back the event with this last revision.
+    pub fn covers(&self, event: u64) -> bool {
+        self.candidate.event.last == event || self.whole.as_ref().is_some_and(|it| it.covers(event))
+    }
+
+    /// Its own change, and then those of its operation that count as one with it.
+    pub fn changes(&self) -> impl Iterator<Item = &Candidate> {
+        let together = self.whole.iter().flat_map(Whole::together);
+        std::iter::once(&self.candidate).chain(together)
     }
 
     fn score(&self, path: &[Hop], log: &str) -> i32 {
@@ -229,7 +260,9 @@ impl Lead {
             .as_ref()
             .is_some_and(|it| it.stage == Stage::Admission);
         let is_own_edit = self.is_passed_on
-            || (candidate.sets_own_spec() && !candidate.is_restart() && !candidate.is_unlikely);
+            || (self.changes().any(Candidate::sets_own_spec)
+                && !self.changes().all(Candidate::is_restart)
+                && !candidate.is_unlikely);
         is_own_edit && hop.state.is_unwell() && !is_refused && candidate.timing == Timing::Untested
     }
 
@@ -294,6 +327,12 @@ impl Lead {
                 return "it set the port at which the node's probe fails".to_owned();
             }
             Finding::Deleted => return format!("it deleted {}", hop.key),
+            Finding::Replaced(Manner::SameName) => {
+                return "it deleted the earlier claim".to_owned();
+            }
+            Finding::Replaced(Manner::OtherName) => {
+                return "it took the earlier claim from the workload".to_owned();
+            }
             Finding::Copied => {
                 return "an operator wrote it, after a change of the object's owner".to_owned();
             }

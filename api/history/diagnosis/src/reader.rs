@@ -6,12 +6,14 @@ use std::sync::Arc;
 
 use eventstore::{Key, Object};
 use gitops::Links;
+use past::operation::{Operation, Operations};
 use past::{Bounds, Cut, Read, Version};
 use protocol::{Unseen, UnseenReason};
 use types::error::StatusError;
 
 use crate::object::Decoded;
 use crate::records::Records;
+use crate::resources::PODS;
 use crate::selections::Selections;
 
 /// Of one object in one search.
@@ -27,6 +29,9 @@ pub struct Reader<'a> {
     failure: RefCell<Option<StatusError>>,
     cache: RefCell<Cache>,
     links: OnceCell<Links>,
+    operations: OnceCell<Operations>,
+    /// By the operation's id.
+    writes: RefCell<BTreeMap<u128, Arc<[Version]>>>,
     pub(crate) policies: RefCell<crate::policies::Indexes>,
     pub(crate) selections: Selections,
 }
@@ -58,6 +63,8 @@ impl<'a> Reader<'a> {
             failure: RefCell::default(),
             cache: RefCell::default(),
             links: OnceCell::new(),
+            operations: OnceCell::new(),
+            writes: RefCell::default(),
             policies: RefCell::default(),
             selections: Selections::default(),
         }
@@ -103,6 +110,31 @@ impl<'a> Reader<'a> {
     /// What the search for a link cuts only withholds that link, so it is no gap in the answer.
     pub(crate) fn links(&self) -> &Links {
         self.links.get_or_init(|| self.records.links())
+    }
+
+    /// As with a link, what its search cuts is no gap in the answer.
+    pub(crate) fn operation(&self, write: &Version) -> Option<Operation> {
+        let new = || Operations::new(&self.past.renewed());
+        let found = self.operations.get_or_init(new).of(write, self.links());
+        self.retained(&write.record.key, found)
+    }
+
+    /// Oldest first, also those that the caller may not see. None without an id, or if they cannot be read.
+    pub(crate) fn writes(&self, operation: &Operation) -> Option<Arc<[Version]>> {
+        let id = operation.id()?.as_u128();
+        if let Some(known) = self.writes.borrow().get(&id) {
+            return Some(known.clone());
+        }
+
+        let writes: Arc<[Version]> = match operation.writes(&self.past.renewed()) {
+            Err(error) if error.code == past::too_much_history().code => {
+                self.miss(&UnseenReason::Limit, "the other writes of an operation");
+                return None;
+            }
+            read => self.retained(&Key::new(PODS, "", ""), read)?.into(),
+        };
+        self.writes.borrow_mut().insert(id, writes.clone());
+        Some(writes)
     }
 
     pub(crate) fn has_time(&self) -> bool {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use eventstore::{Envelope, Folded, Key, Object, Time, View};
 use gitops::Links;
 use kinds::catalog::Catalog;
+use past::operation::Rights;
 use past::{Read, Version};
 use protocol::LogEvent;
 use serde_json::Value;
@@ -32,6 +33,8 @@ pub trait Records {
     /// An empty name stands for the whole collection.
     fn sees(&self, key: &Key) -> bool;
     fn is_administrator(&self) -> bool;
+    /// What the caller may undo.
+    fn rights(&self) -> &dyn Rights;
     /// The versions before and after, without a Secret's values, or removed ones that the caller may not see. An absent one is null.
     fn masked(&self, change: &Folded) -> (Value, Value);
     /// None if it cannot be decrypted.

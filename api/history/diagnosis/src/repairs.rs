@@ -13,6 +13,7 @@ pub fn repair(
         kind,
         reason: types::error::shortened(reason),
         commands: commands.into_iter().collect(),
+        ..Repair::default()
     }
 }
 

@@ -1,10 +1,12 @@
 //! What else was going on in a namespace, for an answer without a cause: no rule sees every dependency.
 
 use std::cmp::Reverse;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use eventstore::{Intent, Key};
 use past::Version;
+use past::operation::HelmRecord;
 use protocol::{PathStep, UnseenReason};
 
 use crate::candidates::{self, Candidate};
@@ -20,7 +22,7 @@ const MAX_FAULTS: usize = 8;
 const MAX_EXAMINED: usize = 32;
 /// Some of them may be among the suspects.
 const MAX_CHANGES: usize = 8;
-const BATCH_BYTES: usize = 2 << 10;
+const BATCH_BYTES: usize = 16 << 10;
 const MAX_EVENTS: usize = 2_000;
 const BEFORE_MS: i64 = 15 * 60_000;
 /// A mirror's source has controllers that count as users.
@@ -73,39 +75,72 @@ pub fn start(scene: Scene, hop: &Hop) -> u64 {
 
 /// Users' last changes up to a hop's onset, newest first. `is_shown` tells the events that the answer has already.
 pub fn changes(scene: Scene, hop: &Hop, is_shown: &dyn Fn(u64) -> bool) -> Vec<Candidate> {
-    let reader = scene.reader;
-    let namespace = &hop.key.namespace;
-    let from = (start(scene, hop) + 1).max(reader.past.horizon(PODS));
-    let mut to = hop.onset.revision(scene);
+    let range = start(scene, hop) + 1..=hop.onset.revision(scene);
     let mut found = Vec::new();
     let mut count = 0;
-    while from <= to && found.len() < MAX_CHANGES && reader.has_time() {
-        if count >= MAX_EVENTS {
-            reader.miss(&UnseenReason::Limit, "earlier changes in the namespace");
-            break;
+    let is_complete = scan_edits(scene, range, MAX_EVENTS, &mut |edits| {
+        let mut own = edits
+            .into_iter()
+            .filter(|it| it.record.key.namespace == hop.key.namespace && !is_shown(it.event.last));
+        if let Some(change) = own.find_map(|it| candidates::unrelated(scene, it)) {
+            // The text leaves out Helm's records, so they take no room.
+            count += usize::from(HelmRecord::of(change.key()).is_none());
+            found.push(change);
         }
-        let batch = reader.retained(&hop.key, reader.past.newest_events(from..=to, BATCH_BYTES));
+        count < MAX_CHANGES
+    });
+
+    if !is_complete {
+        let what = "earlier changes in the namespace";
+        scene.reader.miss(&UnseenReason::Limit, what);
+    }
+    found
+}
+
+/// Shows `visit` the edits that the caller sees of each user's event, newest first, until it returns false. False if it reached `max_events`.
+pub fn scan_edits(
+    scene: Scene,
+    range: RangeInclusive<u64>,
+    max_events: usize,
+    visit: &mut dyn FnMut(Vec<Version>) -> bool,
+) -> bool {
+    let reader = scene.reader;
+    let pods = Key::new(PODS, "", "");
+    let (from, mut to) = range.into_inner();
+    let from = from.max(reader.past.horizon(PODS));
+    let mut count = 0;
+    while from <= to && reader.has_time() {
+        if count >= max_events {
+            return false;
+        }
+        let batch = reader.retained(&pods, reader.past.newest_events(from..=to, BATCH_BYTES));
         let Some(batch) = batch.filter(|it| !it.is_empty()) else {
             break;
         };
+
         count += batch.len();
         for event in batch.into_iter().map(Arc::new) {
             to = event.first - 1;
-            if !event.actor.is_user() || event.intent == Intent::Status || is_shown(event.last) {
+            if !event.actor.is_user() || event.intent == Intent::Status {
                 continue;
             }
+
             let records = event.happened.changes().iter().filter(|it| {
                 let is_object = !it.key.hidden() && !BOOKKEEPING.contains(&&*it.key.resource);
-                is_object && it.key.namespace == *namespace && reader.may_see(&it.key, it.revision)
+                is_object && reader.may_see(&it.key, it.revision)
             });
             let versions = records.map(|record| Version {
                 event: event.clone(),
                 record: record.clone(),
             });
-            let mut edits = versions.filter(|it| it.is_edit() && !it.is_baseline());
-            found.extend(edits.find_map(|it| candidates::unrelated(scene, it)));
+            if !visit(
+                versions
+                    .filter(|it| it.is_edit() && !it.is_baseline())
+                    .collect(),
+            ) {
+                return true;
+            }
         }
     }
-    found.truncate(MAX_CHANGES);
-    found
+    true
 }

@@ -8,8 +8,9 @@ use past::Read;
 use protocol::{Faults, HealthState, PathStep, UnseenReason};
 
 use crate::case::{self, Case, Context};
-use crate::health::{self, defects};
+use crate::health::{self, Fault, Source, defects};
 use crate::impact::{Effect, Impact};
+use crate::links;
 use crate::object::Decoded;
 use crate::resources::{
     API_SERVICES, AUTOSCALERS, BUDGETS, CLAIMS, INGRESSES, NAMESPACES, NODES, SERVICES, VOLUMES,
@@ -78,7 +79,10 @@ pub(crate) fn subjects<'a>(
 pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Faults, Vec<Group>)> {
     let namespace = question.namespace;
     let impact = Impact::of(scene, question.affected_by, question.baseline);
-    let mut walker = Walker::new(scene);
+    let mut walker = match impact {
+        Some(_) => Walker::without_replaced_claims(scene),
+        None => Walker::new(scene),
+    };
     let mut faults = Faults {
         revision: scene.at,
         watched: impact.as_ref().map(|_| Vec::new()),
@@ -140,7 +144,7 @@ pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Fault
                 .reader
                 .miss(&UnseenReason::Limit, "the recent changes of more workloads");
         }
-        faults.recent = case::recent(scene, &healthy);
+        faults.recent = links::recent(scene, &healthy);
     }
     faults.unseen = scene.reader.take_unseen()?;
     let mut roots = Vec::from_iter(roots.into_values());
@@ -216,8 +220,12 @@ fn group(
     });
     let shown = walks.remove(0);
     walks.retain(|walk| shown.path.iter().all(|it| it.key != walk.path[0].key));
+    // What a taint has broken is a root of its own, with that taint as its cause.
+    let start = &shown.path[0];
+    let is_defect = |it: &Fault| matches!(it.source, Source::Defect(_));
+    let is_taint = start.key.resource == NODES && start.fault.as_ref().is_some_and(is_defect);
     let context = Context {
-        is_as_asked: state == HealthState::AsAsked,
+        is_as_asked: state == HealthState::AsAsked || is_taint,
         lists_changes,
         lists_faults: false,
     };

@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::candidates::{Candidate, Timing};
 use crate::health::{Defect, Fault, Source, defects};
 use crate::object::{Decoded, containers, template};
+use crate::operations::Whole;
 use crate::rank::{Finding, Lead, has_word};
 use crate::records::{Replacement, Sandbox};
 use crate::resources::{JOBS, NODES, has_pod_spec};
@@ -34,6 +35,8 @@ struct Trials<'a> {
     baselines: BTreeMap<usize, Option<Vec<Defect>>>,
     /// By workload: the connections by bare names that count for it.
     bare_names: BTreeMap<Key, Vec<Defect>>,
+    /// By the start of a Helm operation and by hop. All of its leads share one trial.
+    of_helm: BTreeMap<(u64, usize), Option<Finding>>,
 }
 
 /// `leads` has the likeliest first. Later changes are tried only if no earlier one can be responsible, as when two outages overlap.
@@ -44,6 +47,7 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
         sandboxes,
         baselines: BTreeMap::new(),
         bare_names: BTreeMap::new(),
+        of_helm: BTreeMap::new(),
     };
     for timing in [Timing::Untested, Timing::Tested, Timing::Later] {
         let open = Vec::from_iter((0..leads.len()).filter(|at| {
@@ -63,7 +67,9 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
                 open.iter()
                     .filter(|at| leads[**at].hop == lead.hop)
                     .map(|at| &leads[*at].candidate)
-                    .filter(|it| it.event.last != event && !it.is_restart() && !it.is_unlikely),
+                    .filter(|it| {
+                        !lead.covers(it.event.last) && !it.is_restart() && !it.is_unlikely
+                    }),
             );
             let together = Vec::from_iter(
                 leads
@@ -80,6 +86,22 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
                     .invert(lead, &together, count < MAX_TRIALS)
                     .unwrap_or(Finding::Untried)
             };
+
+            // Two writes of one command may need each other, as a renamed key and the reference to it do.
+            if finding == Finding::Remains
+                && let Some(mut whole) = lead.whole.clone()
+                && whole.take_companions()
+            {
+                let wider = Lead {
+                    whole: Some(whole),
+                    ..lead.clone()
+                };
+                let finding = trials.invert(&wider, &together, count < MAX_TRIALS);
+                if let Some(finding @ Finding::Cures(_)) = finding {
+                    leads[at] = Lead { finding, ..wider };
+                    continue;
+                }
+            }
             leads[at].finding = finding;
         }
         let is_open = |it: &Lead| {
@@ -151,17 +173,38 @@ impl Trials<'_> {
         let before = self.baselines[&at]
             .as_ref()
             .filter(|all| all.iter().any(|it| is_about(fault, it)))?;
+
+        let helm = lead.whole.as_ref().and_then(Whole::helm);
+        let shared = helm.map(|it| (it.start.event.last, at));
+        if let Some(known) = shared.and_then(|it| self.of_helm.get(&it)) {
+            return known.clone();
+        }
         if !is_allowed {
             scene
                 .reader
                 .miss(&UnseenReason::Limit, "trials of the less likely changes");
             return None;
         }
-        let inverse: BTreeMap<_, _> = together
-            .iter()
-            .map(|it| inverse::of_change(scene, &it.objects, &it.only_fields()))
-            .collect::<Option<_>>()?;
-        let inverse = Vec::from_iter(inverse);
+
+        let Some(inverse) = inverse_of_operation(scene, lead, together) else {
+            let inverse = inverse_of_event(scene, together)?;
+            return self.compare(lead, at, &subject, before, inverse);
+        };
+        let finding = self.compare(lead, at, &subject, before, inverse);
+        self.of_helm.extend(shared.map(|it| (it, finding.clone())));
+        finding
+    }
+
+    /// Runs the inverse, and compares the fault of the hop `at` with its baseline `before`.
+    fn compare(
+        &self,
+        lead: &Lead,
+        at: usize,
+        subject: &Decoded,
+        before: &[Defect],
+        inverse: Vec<Replacement>,
+    ) -> Option<Finding> {
+        let fault = self.path[at].fault.as_ref()?;
         let after = self.run(&inverse, subject.key())?;
         // A new fault at an earlier stage would only hide this one.
         let remains = after.iter().any(|it| {
@@ -176,7 +219,7 @@ impl Trials<'_> {
                 .find(|it| is_about(fault, it))
                 .map(|it| Finding::Reconnects(it.text.clone())),
             (false, Stage::Admission | Stage::Scheduling)
-                if starts_rollout(candidate, &subject) =>
+                if lead.changes().any(|it| starts_rollout(it, subject)) =>
             {
                 let control = self.run(&with_restart(inverse, subject.key())?, subject.key())?;
                 let is_back = control.iter().any(|it| is_about(fault, it));
@@ -212,6 +255,30 @@ impl Trials<'_> {
         }
         Some(found)
     }
+}
+
+/// `together` are the candidates of one event.
+fn inverse_of_event(scene: Scene, together: &[&Candidate]) -> Option<Vec<Replacement>> {
+    let inverse: BTreeMap<_, _> = together
+        .iter()
+        .map(|it| inverse::of_change(scene, &it.objects, &it.only_fields()))
+        .collect::<Option<_>>()?;
+    Some(Vec::from_iter(inverse))
+}
+
+/// With the lead's further writes. None if it has none, or if one of them cannot be taken out.
+fn inverse_of_operation(
+    scene: Scene,
+    lead: &Lead,
+    together: &[&Candidate],
+) -> Option<Vec<Replacement>> {
+    if lead.further().is_empty() {
+        return None;
+    }
+
+    let writes = together.iter().map(|it| &it.version).chain(lead.further());
+    let records = writes.map(|it| &it.record).collect();
+    Some(inverse::of_records(scene, records, &[])?.objects)
 }
 
 fn is_about(fault: &Fault, defect: &Defect) -> bool {

@@ -9,6 +9,7 @@ use crate::graph::{self, Edge, Relation, Spread};
 use crate::health::{self, Defect, Fault, Source, defects};
 use crate::object::Decoded;
 use crate::onset::Onset;
+use crate::replaced_claims::{self, Predecessor};
 use crate::resources::{CLAIMS, NODES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages};
@@ -20,6 +21,8 @@ const MAX_HOPS: usize = 24;
 pub const MAX_BRANCHES: usize = 8;
 /// Probes can report a dependency's failure this much later than its client's.
 const LAG_MS: i64 = 60_000;
+/// A program that fails for lack of its data does so within this time of the replacement of its claim.
+const REPLACEMENT_MS: i64 = 15 * 60_000;
 /// A doubtful defect counts for this long.
 const DOUBT_MS: i64 = 86_400_000;
 
@@ -35,6 +38,8 @@ pub struct Hop {
     /// From the hop before.
     pub relation: Option<Relation>,
     pub is_inferred: bool,
+    /// If its fault is that it replaces another claim.
+    pub predecessor: Option<Predecessor>,
 }
 
 impl Hop {
@@ -70,6 +75,23 @@ impl Hop {
             onset,
             relation: None,
             is_inferred: false,
+            predecessor: None,
+        }
+    }
+
+    /// A claim without another fault is at risk if it replaces one whose volume still exists.
+    #[must_use]
+    pub fn or_replaced(self, scene: Scene) -> Self {
+        let claim = self.object.as_ref().filter(|_| self.fault.is_none());
+        let Some(predecessor) = claim.and_then(|it| Predecessor::of(scene, it)) else {
+            return self;
+        };
+        Self {
+            state: HealthState::AtRisk,
+            fault: Some(predecessor.fault()),
+            onset: Onset::at(predecessor.since.clone()),
+            predecessor: Some(predecessor),
+            ..self
         }
     }
 
@@ -180,6 +202,7 @@ pub struct Walker<'a> {
     known: BTreeMap<Key, Hop>,
     visited: BTreeSet<Key>,
     branches: Vec<Vec<Hop>>,
+    finds_replaced_claims: bool,
 }
 
 impl<'a> Walker<'a> {
@@ -189,6 +212,15 @@ impl<'a> Walker<'a> {
             known: BTreeMap::new(),
             visited: BTreeSet::new(),
             branches: Vec::new(),
+            finds_replaced_claims: true,
+        }
+    }
+
+    /// For a search of failures. A replaced claim may be meant, so it is none.
+    pub fn without_replaced_claims(scene: Scene<'a>) -> Self {
+        Self {
+            finds_replaced_claims: false,
+            ..Self::new(scene)
         }
     }
 
@@ -196,9 +228,16 @@ impl<'a> Walker<'a> {
         if self.known.len() > MAX_OBJECTS {
             self.known.clear();
         }
+        let examine = || {
+            let hop = Hop::of(self.scene, key);
+            if self.finds_replaced_claims {
+                return hop.or_replaced(self.scene);
+            }
+            hop
+        };
         self.known
             .entry(key.clone())
-            .or_insert_with(|| Hop::of(self.scene, key))
+            .or_insert_with(examine)
             .clone()
     }
 
@@ -222,10 +261,22 @@ impl<'a> Walker<'a> {
         }
     }
 
+    /// The graph has a running workload's claims at no stage, so these are added here.
+    fn replaced_claims(&mut self, from: &Hop) -> Vec<(Edge, Spread)> {
+        let workload = from.object.as_ref().filter(|_| self.finds_replaced_claims);
+        let mut claims = workload.map_or_default(|it| replaced_claims::of_workload(self.scene, it));
+        // One with another fault keeps the graph's edge.
+        claims.retain(|it| self.hop(it).predecessor.is_some());
+
+        let edges = claims.into_iter().map(|to| Edge::new(Relation::Uses, to));
+        edges.map(|it| (it, Spread::Inferred)).collect()
+    }
+
     /// `victim` is the last hop with a fault, which the rest must explain.
     fn beyond(&mut self, from: &Hop, victim: &Hop, depth: usize) -> Vec<Hop> {
         let (scene, mut paths) = (self.scene, Vec::new());
-        for (edge, spread) in leads(scene, from) {
+        let edges = [self.replaced_claims(from), leads(scene, from)];
+        for (edge, spread) in edges.into_iter().flatten() {
             if self.visited.len() >= MAX_OBJECTS || depth >= MAX_HOPS || !scene.reader.has_time() {
                 scene
                     .reader
@@ -245,7 +296,9 @@ impl<'a> Walker<'a> {
                 .fault
                 .as_ref()
                 .is_some_and(|it| it.source == Source::Status);
+            let is_replaced = next.predecessor.is_some();
             let is_enough = next.is_down()
+                || is_replaced
                 || node_disks::keeps_pod_off(from, &next)
                 || (!is_inferred
                     && !from.is_down()
@@ -284,6 +337,10 @@ impl<'a> Walker<'a> {
             let path = Vec::from_iter([next].into_iter().chain(rest));
             match path[0].fault {
                 None if path.len() == 1 => {}
+                Some(_) if is_replaced && may_lack_data(scene, victim, &path[0]) => {
+                    paths.push(path)
+                }
+                Some(_) if is_replaced => self.branch_off(from, path),
                 Some(_) if is_inferred && !is_in_time(scene, victim, &path) => {
                     self.branch_off(from, path)
                 }
@@ -293,13 +350,27 @@ impl<'a> Walker<'a> {
         paths.sort_by_cached_key(|path| {
             let is_guess = path[0].is_inferred || path[0].fault.is_none();
             let onset = path.iter().map(|it| it.onset.revision(scene)).min();
-            (is_guess, has_started_since(scene, victim, path), onset)
+            let is_replaced = path.iter().any(|it| it.predecessor.is_some());
+            let may_be_unneeded = has_started_since(scene, victim, path);
+            (is_replaced, is_guess, may_be_unneeded, onset)
         });
         let mut paths = paths.into_iter();
         let first = paths.next().unwrap_or_default();
         paths.for_each(|path| self.branch_off(from, path));
         first
     }
+}
+
+/// Whether a replaced claim can be the root. Such a state may last for days, and explains only a program that failed right away.
+fn may_lack_data(scene: Scene, victim: &Hop, claim: &Hop) -> bool {
+    let Some(fault) = &victim.fault else {
+        return true;
+    };
+
+    let is_program = fault.stage == Stage::Runtime || !has_pod_spec(&victim.key.resource);
+    let has_worked_since = victim.onset.tested > Some(claim.onset.revision(scene));
+    let apart_ms = victim.onset.time(scene).since_ms(claim.onset.time(scene));
+    is_program && !has_worked_since && apart_ms.abs() <= REPLACEMENT_MS
 }
 
 /// Whether a healthy workload's newest pod has started without this dependency, which it may therefore not need.
@@ -320,6 +391,7 @@ fn leads(scene: Scene, hop: &Hop) -> Vec<(Edge, Spread)> {
     let Some(object) = hop
         .object
         .as_ref()
+        .filter(|_| hop.predecessor.is_none())
         .filter(|it| !hop.is_deleted() || graph::is_custom(scene, it.resource()))
     else {
         return Vec::new();

@@ -3,7 +3,7 @@
 import { expect } from "@playwright/test";
 import { as } from "./cluster";
 import { confirm, openTab, openView, test, withAgent } from "./fixtures";
-import { badRollout, deployment, namespace } from "./objects";
+import { badRollout, configMap, deployment, namespace } from "./objects";
 
 test("an outage is found, explained and undone", async ({ page, cluster }) => {
   cluster.kubectl("annotate --overwrite namespace kube-system reckon.dev/cluster-name=harbour");
@@ -88,6 +88,34 @@ test("a fault without a cause has one table of changes, with its onset", async (
 
   await wrong.getByRole("link", { name: /^All changes since revision/ }).click();
   await expect(page).toHaveURL(/history\?.*since=\d+/);
+});
+
+test("the undo of several writes has no button, and another namespace is named", async ({ page, cluster }) => {
+  const app = (key: string, cpu: string) => {
+    const workload = deployment("pier", "web", 1, "1.4", cpu);
+    const env = [{ name: "URL", valueFrom: { configMapKeyRef: { name: "web", key } } }];
+    Object.assign(workload.spec.template.spec.containers[0] ?? {}, { env });
+    return [configMap("pier", "web", { [key]: "x" }), workload];
+  };
+  cluster.apply([namespace("pier"), ...app("url", "100m"), namespace("jetty"), deployment("jetty", "web", 1, "1.4", "100m")]);
+  cluster.kubectl("-n pier rollout status deployment/web");
+  cluster.kubectl("-n jetty rollout status deployment/web");
+  cluster.apply(app("address", "500"), "carol");
+  cluster.kubectl("-n pier wait deployment/web --for jsonpath={.status.unavailableReplicas}=1");
+  cluster.kubectl(`-n pier ${as("dora")} set image deployment/web web=example.com/web:1.6`);
+
+  const { url } = await cluster.console();
+  const diagnosis = page.getByRole("complementary", { name: "Diagnosis" });
+  await page.goto(url("timeline?ns=pier&of=apps/deployments&namespace=pier&name=web"));
+  await expect(diagnosis.getByRole("region", { name: "Repair" })).toContainText(/reckon undo \d+ \d+.*reverts.*configmaps\/web/);
+  await expect(diagnosis).toContainText("As a part of kubectl apply");
+  await expect(diagnosis.getByRole("link", { name: /undo/i })).toHaveCount(0);
+  await expect(diagnosis.getByRole("row", { name: /dora/ })).toContainText("web:1.6");
+
+  await page.goto(url("timeline?ns=jetty&of=apps/deployments&namespace=jetty&name=web"));
+  const elsewhere = diagnosis.getByRole("region", { name: "Elsewhere in the cluster" });
+  await expect(elsewhere).toContainText(/dora.*deployments\/web in pier updated/);
+  cluster.kubectl("delete namespace pier jetty --wait=false");
 });
 
 withAgent("a deleted pod shows its last exit and its log", async ({ page, cluster }) => {

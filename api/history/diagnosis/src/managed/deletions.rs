@@ -1,17 +1,15 @@
-//! The advice for an object that a manager has deleted, and for a claim that a manager has created again without its data.
+//! The advice for an object that a manager has deleted, and for a claim that was created again without its data.
 
 use std::sync::Arc;
 
 use eventstore::{Envelope, Key};
 use past::{Read, Version};
 use protocol::{GitRepair, Repair, RepairKind};
-use types::json::text;
 
 use super::Managed;
 use super::remedy::{self, Undo};
-use crate::object::Decoded;
+use crate::candidates::Candidate;
 use crate::repairs::{in_namespace, repair};
-use crate::resources::{CLAIMS, VOLUMES};
 use crate::scene::Scene;
 
 /// How a deleted object comes back.
@@ -49,34 +47,20 @@ fn find(scene: Scene, key: &Key) -> Option<Return> {
     })
 }
 
-/// Such a claim is healthy, so no fault leads to its predecessor's deletion. The advice lasts while the earlier volume does.
-pub(crate) fn of_replaced_claim(scene: Scene, claim: &Decoded) -> Option<Repair> {
-    if claim.resource() != CLAIMS || claim.stored.is_terminating() {
-        return None;
-    }
-    let reader = scene.reader;
-    let key = claim.key();
-    let creation = reader.creation(claim, scene.at)?;
-    Managed::of_write(reader, &creation)?;
-
-    let deletion = reader.deletion(key, creation.event.first - 1)?;
-    let earlier = scene.earlier(deletion.event.first - 1).get(key)?;
-    let volume = scene.get(&Key::new(VOLUMES, "", text(&earlier["spec"]["volumeName"])))?;
-    if volume["spec"]["claimRef"]["uid"] != earlier["metadata"]["uid"] {
-        return None;
-    }
-
-    let request = request(scene, &deletion);
-    let revision = match Managed::of_request(reader, &deletion, &request) {
-        Some(managed) => remedy::revision_for_data(scene, &managed)?,
-        None => request.last,
+/// The dry run that leads back to the volume of a deleted claim. Its manager wants the claim again, so nothing is to be done in git.
+pub(crate) fn return_of_claim(
+    scene: Scene,
+    deletion: &Candidate,
+    managed: Option<&Managed>,
+) -> Option<Repair> {
+    let revision = match managed {
+        Some(managed) => remedy::revision_for_data(scene, managed)?,
+        None => deletion.event.last,
     };
-    let reason = format!(
-        "it replaces a claim that was deleted, whose volume {} still exists",
-        volume.key().name
-    );
-    let command = remedy::undo_command(revision) + " --dry-run";
-    Some(repair(RepairKind::DryRun, reason, [command]))
+
+    let undo = remedy::undo_command(revision);
+    let dry_run = in_namespace(scene, undo, &deletion.key().namespace) + " --dry-run";
+    Some(repair(RepairKind::DryRun, String::new(), [dry_run]))
 }
 
 /// The deletion's own event, or the user's request that led to it.

@@ -46,7 +46,7 @@ impl Managed {
         Self::of_write(reader, &changes.find(|it| !it.is_alive())?)
     }
 
-    fn of_write(reader: &Reader, write: &Version) -> Option<Self> {
+    pub fn of_write(reader: &Reader, write: &Version) -> Option<Self> {
         let record = &write.record;
         if !Links::may_have(write) || !reader.may_see(&record.key, record.revision) {
             return None;

@@ -7,6 +7,63 @@ use protocol::{Diagnosis, GitRepair, Link, PathStep, Repair};
 
 use crate::memory::{Copy, Memory};
 
+fn diagnose(memory: &Memory, now: Time, key: &Key) -> Diagnosis {
+    let view = memory.state.view();
+    let scene = Scene {
+        reader: &Reader::new(memory),
+        at: view.revision,
+        time: now,
+        view: Some(view),
+    };
+    let case = Case::open(scene, key, &|| None).unwrap().unwrap();
+    case.close(memory, [Ok(Vec::new()), Ok(Vec::new())])
+}
+
+pub fn elsewhere(memory: &Memory, now: Time, key: &Key) -> Vec<String> {
+    let Some(elsewhere) = diagnose(memory, now, key).elsewhere else {
+        return vec!["absent".to_owned()];
+    };
+
+    let mut lines = Vec::new();
+    for failed in &elsewhere.failed {
+        let affected = failed
+            .affected
+            .iter()
+            .map(|it| format!(", also {}", name(it)));
+        lines.push(format!(
+            "root: {}{}",
+            step(&failed.root),
+            String::from_iter(affected)
+        ));
+    }
+    for recent in &elsewhere.operations {
+        let mut line = format!("changed: {}", change(&recent.change));
+        line.extend(recent.more_objects.then_some(" and more"));
+        line.extend(recent.operation.iter().map(|it| format!(" in {}", it.text)));
+        lines.push(line);
+    }
+    lines
+}
+
+pub fn times(memory: &Memory, now: Time, key: &Key) -> Vec<String> {
+    let diagnosis = diagnose(memory, now, key);
+    let symptom = diagnosis.symptom.iter().zip(&diagnosis.since);
+    let mut lines =
+        Vec::from_iter(symptom.map(|(text, it)| format!("{text}, since {}", it.revision)));
+    lines.extend(
+        diagnosis
+            .onset
+            .iter()
+            .map(|it| format!("onset: {}", it.revision)),
+    );
+    lines.extend(diagnosis.last_outage.iter().map(|it| {
+        let (from, to) = (it.from.revision, it.to.as_ref().unwrap().revision);
+        format!("earlier: {}, from {from} to {to}", it.symptom)
+    }));
+    lines.push(format!("now: {}", memory.state.view().revision));
+    lines
+}
+
 /// Without a key, it asks about the namespace.
 pub fn why(memory: &Memory, now: Time, key: Option<Key>) -> Vec<String> {
     let view = memory.state.view();
@@ -80,6 +137,8 @@ fn advice(repair: Option<&Repair>, git: Option<&GitRepair>) -> Vec<String> {
     let mut lines = Vec::from_iter(repair.map(|it| {
         format!("{}: {} [{}]", it.kind, it.reason, it.commands.join("; ")).replace(":  [", ": [")
     }));
+    let also = repair.iter().flat_map(|it| &it.also);
+    lines.extend(also.map(|it| format!("  also {} {}", it.change, name(&it.key))));
     if let Some(git) = git {
         lines.extend(git.warning.iter().map(|it| format!("warning: {it}")));
         lines.push(format!("in git: {}", git.step));
@@ -114,9 +173,17 @@ fn lines(diagnosis: &Diagnosis) -> Vec<String> {
             change(&cause.change),
             cause.evidence
         ));
+        lines.extend(
+            cause
+                .together
+                .iter()
+                .map(|it| format!("  with {}", change(it))),
+        );
+        lines.extend(cause.operation.iter().map(|it| format!("  of {}", it.text)));
         lines.extend(cause.caveats.iter().map(|it| format!("  but {it}")));
     }
     lines.extend(advice(diagnosis.repair.as_ref(), diagnosis.git.as_ref()));
+    lines.extend(diagnosis.accept.iter().map(|it| format!("accept: {it}")));
     lines.extend(
         diagnosis
             .branches

@@ -1,7 +1,7 @@
 //! Carries out the lines of a script. Objects are stored as they are written, without defaults or admission.
 
 use eventstore::{
-    Actor, Body, Change, Command, Intent, Key, MAX_SUPPORTED_VERSION, Mutation, State, Time,
+    Actor, Body, Change, Command, Facts, Intent, Key, MAX_SUPPORTED_VERSION, Mutation, State, Time,
 };
 use kinds::catalog::Catalog;
 use serde_json::{Value, json};
@@ -11,6 +11,7 @@ use uuid::Uuid;
 use crate::answers;
 use crate::managers::{self, Sync};
 use crate::memory::{Memory, apply};
+use crate::operations::Running;
 
 const CONTROLLER: &str = "controller";
 /// 2027-01-01T00:00:00Z
@@ -19,6 +20,7 @@ const START_S: i64 = 1_798_761_600;
 pub struct Cluster {
     pub memory: Memory,
     pub sync: Option<Sync>,
+    pub running: Option<Running>,
     now: Time,
     uids: u128,
 }
@@ -54,10 +56,13 @@ impl Cluster {
             events: Vec::new(),
             certificate_end: None,
             hidden: Vec::new(),
+            is_member: false,
+            is_mirror: false,
         };
         let mut cluster = Self {
             memory,
             sync: None,
+            running: None,
             now: Time::from_s(START_S),
             uids: 0,
         };
@@ -85,6 +90,12 @@ impl Cluster {
                     (!rest.is_empty()).then(|| self.key(rest)),
                 );
             }
+            "elsewhere" => return answers::elsewhere(&self.memory, self.now, &self.key(rest)),
+            "times" => return answers::times(&self.memory, self.now, &self.key(rest)),
+            "begin" => self.begin(rest),
+            "end" => self.end(),
+            "as" if rest == "member" => self.memory.is_member = true,
+            "as" if rest == "mirror" => self.memory.is_mirror = true,
             "wait" => self.now = self.now.plus_ms(1_000 * rest.parse::<i64>().unwrap()),
             "certificate" => self.memory.certificate_end = Time::parse(rest),
             "hide" => self.memory.hidden.push(rest.to_owned()),
@@ -156,7 +167,18 @@ impl Cluster {
             },
         };
         self.now = self.now.plus_ms(1_000);
-        let event = apply(&mut self.memory.state, self.now, actor, intent, command);
+        let running = self.running.as_ref().filter(|it| it.user == who);
+        let (intent, facts) = match running {
+            Some(running) => running.recorded(intent),
+            None => (intent, Facts::default()),
+        };
+        let event = apply(
+            &mut self.memory.state,
+            self.now,
+            actor,
+            (intent, facts),
+            command,
+        );
         self.memory
             .events
             .push((event.unwrap(), self.memory.state.view().clone()));
@@ -201,6 +223,9 @@ impl Cluster {
         if gitops::is_manager(&key.resource) && (verb == "create" || patch["spec"].is_object()) {
             let generation = object["metadata"]["generation"].as_u64().unwrap_or(0);
             object["metadata"]["generation"] = json!(generation + 1);
+        }
+        if let Some(running) = self.running.as_ref().filter(|it| it.user == who) {
+            merge(&mut object, running.marks());
         }
         merge(&mut object, patch);
         let body = Body::cut(&object).unwrap();

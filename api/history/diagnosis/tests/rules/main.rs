@@ -9,9 +9,12 @@
 //! | `tools` | defines the kinds of Argo CD and Flux. A new manager syncs and heals by itself |
 //! | `define KIND PLURAL` | a custom kind without a status subresource |
 //! | `sync PLURAL/NAME REVISION [PLURAL/NAME…]`, `synced` | a manager begins to sync a revision that has these objects, and ends. Its controller, `sa:argo`, `sa:flux` or `sa:helm`, marks what it writes meanwhile |
+//! | `begin WHO helm ACTION VERSION`, `begin WHO kubectl`, `begin WHO undo`, `end` | that user's writes in between are one operation. Helm's release is `shop` |
+//! | `as member`, `as mirror` | from now on the caller has rights only in the namespace and none to Secrets' values, or asks a mirror |
 //! | `wait SECONDS` | time passes |
 //! | `certificate TIME`, `hide PLURAL` | when TLS Secrets expire, and a resource that the caller may not read |
 //! | `why [PLURAL/NAME]` | the diagnosis, or the namespace's. `> TEXT` is the result |
+//! | `elsewhere PLURAL/NAME`, `times PLURAL/NAME` | what that diagnosis says of the rest of the cluster, and its revisions |
 //!
 //! WHO is a user, or `sa:NAME`. `$owner(PLURAL/NAME)` is a controller reference, and `$uid(PLURAL/NAME)` an object's uid.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
@@ -20,6 +23,7 @@ mod answers;
 mod cluster;
 mod managers;
 mod memory;
+mod operations;
 
 fn check(name: &str) {
     let path = format!("{}/tests/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
@@ -73,4 +77,19 @@ fn health() {
 #[test]
 fn volumes() {
     check("volumes");
+}
+
+#[test]
+fn helm_and_kubectl() {
+    check("helm_and_kubectl");
+}
+
+#[test]
+fn replaced_claims() {
+    check("replaced_claims");
+}
+
+#[test]
+fn details() {
+    check("details");
 }

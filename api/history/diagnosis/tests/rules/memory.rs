@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use diagnosis::{Records, Refusal, Replacement, Sandbox};
 use eventstore::{
-    Actor, Cause, Change, ChangeRecord, Command, Entry, Envelope, Event, Folded, Intent, Key,
-    Mutation, Object, Outcomes, Position, Proposal, ProposalId, Salt, State, Time, View,
+    Actor, Cause, Change, ChangeRecord, Command, Entry, Envelope, Event, Facts, Folded, Intent,
+    Key, Mutation, Object, Outcomes, Position, Proposal, ProposalId, Salt, State, Time, View,
 };
 use gitops::Links;
 use kinds::catalog::Catalog;
+use past::operation::Rights;
 use past::{History, Read, Version};
 use protocol::LogEvent;
 use serde_json::Value;
@@ -23,13 +24,16 @@ pub struct Memory {
     pub events: Vec<(Arc<Event>, View)>,
     pub certificate_end: Option<Time>,
     pub hidden: Vec<String>,
+    /// The caller has rights only in namespaces, and none to the values of Secrets.
+    pub is_member: bool,
+    pub is_mirror: bool,
 }
 
 pub fn apply(
     state: &mut State,
     clock: Time,
     actor: Actor,
-    intent: Intent,
+    (intent, facts): (Intent, Facts),
     command: Command,
 ) -> Option<Arc<Event>> {
     let index = state.view().position.index + 1;
@@ -39,7 +43,10 @@ pub fn apply(
             attempt: 0,
         },
         actor,
-        cause: Cause::default(),
+        cause: Cause {
+            facts: facts.into(),
+            ..Cause::default()
+        },
         intent,
         first_sent: index,
         salt: Salt::default(),
@@ -138,6 +145,25 @@ impl History for Log {
     }
 }
 
+impl Rights for Memory {
+    fn sees(&self, key: &Key) -> bool {
+        let is_outside = self.is_member && past::namespace_of(key).is_empty();
+        !is_outside && !self.hidden.iter().any(|it| key.resource == *it)
+    }
+
+    fn may_undo_in(&self, namespace: &str) -> bool {
+        !self.is_member || !namespace.is_empty()
+    }
+
+    fn may_undo(&self, change: &ChangeRecord) -> bool {
+        Rights::sees(self, &change.key) && !(self.is_member && change.key.resource == "secrets")
+    }
+
+    fn is_mirror(&self) -> bool {
+        self.is_mirror
+    }
+}
+
 impl Records for Memory {
     fn catalog(&self) -> &Catalog {
         &self.catalog
@@ -182,11 +208,15 @@ impl Records for Memory {
     }
 
     fn sees(&self, key: &Key) -> bool {
-        !self.hidden.iter().any(|it| key.resource == *it)
+        Rights::sees(self, key)
     }
 
     fn is_administrator(&self) -> bool {
-        true
+        !self.is_member
+    }
+
+    fn rights(&self) -> &dyn Rights {
+        self
     }
 
     fn masked(&self, change: &Folded) -> (Value, Value) {
@@ -245,7 +275,13 @@ impl Sandbox for Copy {
             let actor = Actor::Server {
                 name: "sandbox".into(),
             };
-            apply(&mut state, self.0.time(), actor, Intent::Update, command);
+            apply(
+                &mut state,
+                self.0.time(),
+                actor,
+                (Intent::Update, Facts::default()),
+                command,
+            );
         }
         self.0 = state.view().clone();
         true

@@ -13,6 +13,7 @@ use eventstore::{Envelope, Folded, Key, Object, Time};
 use eventstore_disk::Store;
 use gitops::Links;
 use kinds::catalog::Catalog;
+use past::operation::Rights;
 use past::{Read, Version};
 use protocol::{AccessVerb, LogEvent};
 use reconcilers::{Config, Reconcilers, Waiting, World};
@@ -146,6 +147,10 @@ impl Records for Stored<'_> {
 
     fn is_administrator(&self) -> bool {
         self.viewer.is_administrator()
+    }
+
+    fn rights(&self) -> &dyn Rights {
+        self.viewer
     }
 
     fn masked(&self, change: &Folded) -> (Value, Value) {

@@ -42,6 +42,8 @@ pub fn actor(actor: &Actor) -> String {
         (_, "") if name.is_empty() => "unknown".to_owned(),
         (_, program) if name.is_empty() => format!("unknown user by {program}"),
         (ActorKind::User, "") => name,
+        // A controller's account usually has the name of its program.
+        (ActorKind::User, program) if name.ends_with(&format!(":{program}")) => name,
         (ActorKind::User, program) => format!("{name} by {program}"),
         (kind, _) => format!("{kind} {name}"),
     });
@@ -147,6 +149,10 @@ mod tests {
             (
                 json!({"kind": "user", "name": "eve", "client": "a\u{202e}\tb"}),
                 r"eve by a\u202e\tb",
+            ),
+            (
+                json!({"kind": "user", "name": "system:serviceaccount:cd:syncer", "client": "syncer/v2"}),
+                "system:serviceaccount:cd:syncer",
             ),
             (json!({"kind": "agent", "name": "node-1"}), "agent node-1"),
         ] {

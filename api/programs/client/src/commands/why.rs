@@ -2,7 +2,9 @@
 
 mod changes;
 pub(super) mod diagnosis;
+mod elsewhere;
 mod lines;
+mod repair;
 mod servers;
 mod source_logs;
 mod state;
@@ -35,7 +37,7 @@ Examples:
   reckon why pod/web-1 -o json
 
 The first lines give the symptom, the path to what failed first, and the change behind it. It also shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. For an object without a symptom, it then follows the \
-causes from its creation to an event that no other event caused. --revision follows only those of that change.")]
+causes from its creation to an event that no other event caused, and ends with what has failed and changed elsewhere in the cluster. --revision follows only those of that change.")]
 pub struct Args {
     /// The object, named as in kubectl, such as deployment/web [default: all that is unhealthy, grouped by root]
     #[arg(value_name = "KIND/NAME")]
@@ -164,11 +166,15 @@ fn text(target: &str, answer: &Chain, contents: String) -> String {
     let mut middle = contents + &state.map_or_default(|it| present(it, diagnosis));
     // A pod's placement is an answer of its own, with its own bounds.
     let lines = text.lines().count() + middle.lines().count();
-    middle.extend(
-        state
-            .and_then(|it| it.scheduling.as_ref())
-            .map(state::scheduling),
-    );
+    if let Some(scheduling) = state.and_then(|it| it.scheduling.as_ref()) {
+        // The choice of its node does not explain why a container that has run fails.
+        let has_run = diagnosis.is_some_and(|it| it.symptom.is_some() && it.run.is_some());
+        middle += &if has_run {
+            state::node(scheduling)
+        } else {
+            state::scheduling(scheduling)
+        };
+    }
 
     let Some(diagnosis) = diagnosis else {
         text += &middle;
@@ -179,7 +185,8 @@ fn text(target: &str, answer: &Chain, contents: String) -> String {
         let middle = &middle;
         return text
             + &diagnosis::text(diagnosis, &Frame { lines, middle })
-            + &creation(answer, true);
+            + &creation(answer, true)
+            + &diagnosis.elsewhere.as_ref().map_or_default(elsewhere::text);
     }
 
     // Whoever asks about a pod that is starting may want to know why it exists.
@@ -283,5 +290,25 @@ mod tests {
         let cut = format!("{whole}\nbecause revision 9, which is too far back to show\n");
         assert_eq!(text("pods/web-1", &answer(true), String::new()), whole);
         assert_eq!(text("pods/web-1", &answer(false), String::new()), cut);
+    }
+
+    #[test]
+    fn a_failing_pod_has_its_scores_only_until_it_has_run() {
+        let trace = json!({"weights": {"Fit": 1}, "candidates": [{"node": "a", "total": 80}]});
+        let run = json!({"container": "main"});
+        for (diagnosis, has_scores) in [
+            (
+                json!({"symptom": "the pod is not ready", "run": run}),
+                false,
+            ),
+            (json!({"symptom": "the pod has not started"}), true),
+            (json!({}), true),
+        ] {
+            let state = json!({"scheduling": {"node": "a", "trace": trace}});
+            let answer = crate::commands::message(json!({"state": state, "diagnosis": diagnosis}));
+            let answer = text("pods/web-1", &answer, String::new());
+            assert!(answer.contains("On the node a"), "{answer}");
+            assert_eq!(answer.contains("TOTAL"), has_scores, "{answer}");
+        }
     }
 }

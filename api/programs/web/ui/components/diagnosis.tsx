@@ -1,21 +1,38 @@
 // The first lines of `reckon why`, as a path from the symptom to the change behind it.
 
 import { stateBadge } from "../api/health";
-import type { Link as Change, Culprit, Diagnosis, GitRepair, PathStep, Repair } from "../api/types";
+import type { Link as Change, Culprit, Diagnosis, GitRepair, Key, PathStep, Repair } from "../api/types";
 import { duration, fieldText, visible, when } from "../format";
+import { Elsewhere } from "./elsewhere";
 import { ActorName, Badge } from "./labels";
 import { Link, ObjectLink } from "./link";
 import { ManagerDetails } from "./managed";
 import { OtherChanges } from "./other-changes";
+import { DiagnosedNamespace, PlacedLink } from "./placed-link";
 import { NotSeen } from "./unseen";
 
 const FIELDS_MAX = 3;
+const EFFECTS_MAX = 12;
+const EFFECTS = { deleted: "deletes", updated: "reverts", created: "brings back" };
 
-export function DiagnosisFacts({ of }: { of: Diagnosis }) {
-  const { symptom, noLog, causes, lastOutage, path = [], repair, git } = of;
-  // A cause's buttons undo its own change, and the undo of a manager's change may be that of another revision.
+export function DiagnosisFacts({ of, subject }: { of: Diagnosis; subject: Key }) {
+  return (
+    <DiagnosedNamespace value={subject.namespace}>
+      <Facts of={of} />
+    </DiagnosedNamespace>
+  );
+}
+
+/** A cause's buttons undo its one revision, so they must not stand for the undo of a whole operation or of a manager's origin. */
+function isUndoOfOne({ change }: Culprit, repair?: Repair | null): boolean {
+  const isOwnRevision = new RegExp(`^reckon undo ${change.revision}($| -)`).test(repair?.commands[0] ?? "");
+  return isOwnRevision && !change.managed && !repair?.partial;
+}
+
+function Facts({ of }: { of: Diagnosis }) {
+  const { symptom, noLog, causes, lastOutage, path = [], repair, git, accept } = of;
   const first = causes[0];
-  const hasButtons = first !== undefined && !first.change.managed;
+  const hasButtons = first !== undefined && isUndoOfOne(first, repair);
   return (
     <div className="diagnosis">
       <ol className="path" aria-label="From the symptom to the change">
@@ -37,7 +54,7 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
             className={`${step.symptom ? "failing" : ""} ${step.inferred ? "inferred" : ""}`}
           >
             <p>
-              <span className="muted">{step.relation}</span> <ObjectLink of={key} />
+              <span className="muted">{step.relation}</span> <PlacedLink of={key} />
             </p>
             <Report {...step} />
           </li>
@@ -53,17 +70,24 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
       )}
       {repair && <Advice {...repair} hasButtons={hasButtons} />}
       {git && <GitAdvice {...git} />}
+      {accept && (
+        <section aria-label="Accept">
+          <p>If the new volume is meant:</p>
+          <pre>{visible(accept)}</pre>
+        </section>
+      )}
       <Faults title="Other failing dependencies" of={of.branches?.flatMap((branch) => branch.slice(-1))} />
       <Changes title="Restarts that brought it to light" of={of.triggers} />
       <Faults title="Other faults in the namespace" of={of.otherFaults} />
       <NotSeen of={of.unseen} />
       <OtherChanges of={of} />
+      {of.elsewhere && <Elsewhere of={of.elsewhere} />}
     </div>
   );
 }
 
 /** The buttons of the first cause stand for an undo's own command. */
-export function Advice({ kind, reason, commands, hasButtons }: Repair & { hasButtons: boolean }) {
+export function Advice({ kind, reason, commands, also = [], hasButtons }: Repair & { hasButtons: boolean }) {
   const shown = commands.filter((command) => !hasButtons || !command.startsWith("reckon undo "));
   const title = { undo: hasButtons ? "After the undo" : "Undo", dryRun: "Untested", restart: "Stale", supply: "Missing" }[kind];
   return (
@@ -73,7 +97,24 @@ export function Advice({ kind, reason, commands, hasButtons }: Repair & { hasBut
           <Badge text={title ?? kind} tone="warn" /> {visible(reason)}
         </p>
         {shown.length > 0 && <pre>{visible(shown.join("\n"))}</pre>}
+        {Object.entries(EFFECTS).map(([change, verb]) => (
+          <SideEffects key={change} verb={verb} of={also.filter((it) => it.change === change).map((it) => it.key)} />
+        ))}
       </section>
+    )
+  );
+}
+
+function SideEffects({ verb, of }: { verb: string; of: Key[] }) {
+  return (
+    of.length > 0 && (
+      <p className="affected">
+        <span className="muted">It also {verb}</span>
+        {of.slice(0, EFFECTS_MAX).map((key) => (
+          <PlacedLink key={Object.values(key).join("/")} of={key} />
+        ))}
+        {of.length > EFFECTS_MAX && `and ${of.length - EFFECTS_MAX} more`}
+      </p>
     )
   );
 }
@@ -113,7 +154,7 @@ export function Faults({ title, of = [] }: { title: string; of?: PathStep[] }) {
         <p className="muted">{title}</p>
         {of.map(({ key, state, symptom }) => (
           <p key={Object.values(key).join("/")}>
-            <Badge {...stateBadge(state)} /> <ObjectLink of={key} /> {visible(symptom ?? "")}
+            <Badge {...stateBadge(state)} /> <PlacedLink of={key} /> {visible(symptom ?? "")}
           </p>
         ))}
       </section>
@@ -150,7 +191,7 @@ function Fields({ of }: { of: Change }) {
   return (
     <>
       <p>
-        {of.key ? <ObjectLink of={of.key} /> : visible(of.happened)} {of.change}
+        {of.key ? <PlacedLink of={of.key} /> : visible(of.happened)} {of.change}
       </p>
       {of.diff?.slice(0, FIELDS_MAX).map((line) => (
         <pre key={line.keyedPath ?? line.path}>{fieldText(line)}</pre>
@@ -180,7 +221,8 @@ function Changes({ title, of = [] }: { title: string; of?: Change[] }) {
   );
 }
 
-function Cause({ certainty, evidence, change, undo, caveats, isUntested }: Culprit & { isUntested: boolean }) {
+function Cause(cause: Culprit & { isUntested: boolean }) {
+  const { certainty, evidence, change, together, operation, undo, caveats, isUntested } = cause;
   const title = certainty === "recorded" ? "Cause" : "Suspect";
   return (
     <section aria-label={title}>
@@ -189,6 +231,14 @@ function Cause({ certainty, evidence, change, undo, caveats, isUntested }: Culpr
         {when(change)}: {visible(evidence)}
       </p>
       <Fields of={change} />
+      {together?.map((other) => (
+        <Fields key={other.changeRevision} of={other} />
+      ))}
+      {operation && (
+        <p>
+          As a part of {visible(operation.text)}, whose id is {visible(operation.id)}.
+        </p>
+      )}
       {caveats?.map((caveat) => (
         <p className="banner" key={caveat}>
           An undo may not be enough: {visible(caveat)}.

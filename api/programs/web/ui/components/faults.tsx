@@ -47,7 +47,7 @@ function Group({ of: { key, diagnosis, affected } }: { of: FaultGroup }) {
       <h3>
         <ObjectLink of={key} /> <small>{key.namespace}</small>
       </h3>
-      <DiagnosisFacts of={diagnosis} />
+      <DiagnosisFacts of={diagnosis} subject={key} />
       {affected.length > 0 && (
         <p className="affected">
           <span className="muted">Also affected</span>

@@ -3,18 +3,20 @@
 import type { Link as Change, Diagnosis, Point } from "../api/types";
 import { fieldText, visible, when } from "../format";
 import { ActorName } from "./labels";
-import { Link, ObjectLink } from "./link";
+import { Link } from "./link";
 import { ManagerDetails } from "./managed";
+import { PlacedLink } from "./placed-link";
 
 const FIELDS_MAX = 3;
 
 function otherChanges({ causes, triggers = [], recent = [], nearby = [], later = [] }: Diagnosis): Change[] {
   const suspects = causes.map((cause) => cause.change);
-  const above = new Set([...suspects.slice(0, 1), ...triggers].map((change) => change.revision));
+  const together = causes[0]?.together ?? [];
+  const above = new Set([...suspects.slice(0, 1), ...together, ...triggers].map((change) => change.revision));
 
   const changes = new Map<number, Change>();
   for (const change of [...suspects, ...recent, ...nearby, ...later]) {
-    if (!above.has(change.revision) && !changes.has(change.revision)) {
+    if (!change.helmRecord && !above.has(change.revision) && !changes.has(change.revision)) {
       changes.set(change.revision, change);
     }
   }
@@ -23,7 +25,8 @@ function otherChanges({ causes, triggers = [], recent = [], nearby = [], later =
 
 export function OtherChanges({ of }: { of: Diagnosis }) {
   const changes = otherChanges(of);
-  const onset = of.since?.revision ?? Infinity;
+  const start = of.onset ?? of.since;
+  const onset = start?.revision ?? Infinity;
   const rows = (isShown: (change: Change) => boolean) =>
     changes.filter(isShown).map((change) => <Row key={change.revision} of={change} />);
   return (
@@ -42,7 +45,7 @@ export function OtherChanges({ of }: { of: Diagnosis }) {
             </thead>
             <tbody>
               {rows((change) => change.revision <= onset)}
-              {of.since && <Onset at={of.since} />}
+              {start && <Onset at={start} />}
               {rows((change) => change.revision > onset)}
             </tbody>
           </table>
@@ -68,7 +71,7 @@ function Row({ of }: { of: Change }) {
       <td>
         <ActorName actor={of.actor} />
       </td>
-      <td>{of.key ? <ObjectLink of={of.key} /> : visible(of.happened)}</td>
+      <td>{of.key ? <PlacedLink of={of.key} /> : visible(of.happened)}</td>
       <td>
         {fields || of.change}
         {of.managed && (

@@ -2,6 +2,7 @@
 
 use protocol::{Diagnosis, Link, Point};
 
+use super::diagnosis::MAX_TOGETHER;
 use crate::commands::event_text::{actor, changes, subject};
 use crate::output;
 
@@ -11,17 +12,23 @@ const FIXED_LINES: usize = 2;
 pub struct Table<'a> {
     /// The likeliest first.
     rows: Vec<&'a Link>,
+    /// The first rows, which are never left out: the failing object's later changes.
+    essential: usize,
     onset: Option<&'a Point>,
 }
 
 impl<'a> Table<'a> {
     pub fn of(diagnosis: &'a Diagnosis) -> Self {
         let mut causes = diagnosis.causes.iter().map(|it| &it.change);
-        let above = Vec::from_iter(causes.next().into_iter().chain(&diagnosis.triggers));
+        let first = diagnosis.causes.first().into_iter();
+        let together = first.flat_map(|it| it.together.iter().take(MAX_TOGETHER));
+        let above = causes.next().into_iter().chain(together);
+        let above = Vec::from_iter(above.chain(&diagnosis.triggers));
         let others = causes
             .chain(&diagnosis.recent)
             .chain(&diagnosis.nearby)
-            .chain(&diagnosis.later);
+            .chain(&diagnosis.later)
+            .filter(|it| !it.helm_record);
 
         let mut rows = Vec::new();
         for link in others {
@@ -30,21 +37,27 @@ impl<'a> Table<'a> {
                 rows.push(link);
             }
         }
+
+        let is_essential = |link: &Link| diagnosis.own_later.contains(&link.event.revision);
+        rows.sort_by_key(|it| !is_essential(it));
         Self {
+            essential: rows.iter().filter(|it| is_essential(it)).count(),
             rows,
-            onset: diagnosis.since.as_ref(),
+            onset: diagnosis.onset.as_ref().or(diagnosis.since.as_ref()),
         }
     }
 
     pub fn without_onset(links: &'a [Link]) -> Self {
         Self {
             rows: links.iter().collect(),
+            essential: 0,
             onset: None,
         }
     }
 
-    /// The lines that it needs for this many rows at most.
+    /// The lines that it needs for this many rows at most, or for the essential ones.
     pub fn lines(&self, rows: usize) -> usize {
+        let rows = rows.max(self.essential);
         match self.rows.iter().take(rows).map(|it| height(it)).sum() {
             0 => 0,
             lines => lines + FIXED_LINES,
@@ -59,6 +72,7 @@ impl<'a> Table<'a> {
     pub fn text(&self, room: usize) -> String {
         let counts = 1..=self.rows.len();
         let count = counts.take_while(|it| self.lines(*it) <= room).count();
+        let count = count.max(self.essential);
         if count == 0 {
             return String::new();
         }

@@ -1,12 +1,12 @@
 //! The first lines of `reckon why`, and its answer for a namespace or the cluster.
 
 use protocol::{
-    Certainty, Diagnosis, Faults, GitRepair, HealthState, Key, Link, ObjectState, PathStep, Point,
-    Repair, RepairKind, Unseen,
+    Certainty, Culprit, Diagnosis, Faults, HealthState, Key, Link, ObjectState, PathStep, Point,
+    Unseen,
 };
 
 use super::changes::Table;
-use super::lines::{Lines, Rank, line};
+use super::lines::{Lines, Rank, line, some_of};
 use crate::commands::event_text::{actor, changes, key, subject};
 use crate::commands::scope::Scope;
 use crate::commands::unseen;
@@ -18,6 +18,8 @@ const MAX_AFFECTED: usize = 8;
 const MAX_LINES: usize = 25;
 /// The rows of the table that go before the less important labelled lines.
 const FIRST_ROWS: usize = 4;
+/// The other changes of a cause's operation that get a line.
+pub(super) const MAX_TOGETHER: usize = 2;
 /// Of a longer path, only this many steps at each end are shown.
 const STEPS_AT_EACH_END: usize = 2;
 
@@ -108,11 +110,10 @@ fn affected(steps: &[PathStep]) -> String {
         return String::new();
     }
 
-    let mut names = Vec::from_iter(steps.iter().take(MAX_AFFECTED).map(|it| key(&it.key)));
-    if steps.len() > MAX_AFFECTED {
-        names.push(format!("and {} more", steps.len() - MAX_AFFECTED));
-    }
-    line("Also:", &names.join(", "))
+    line(
+        "Also:",
+        &some_of(steps.iter().map(|it| &it.key), MAX_AFFECTED),
+    )
 }
 
 /// A line for every root.
@@ -150,7 +151,7 @@ fn roots(faults: &Faults) -> String {
     format!("\n{table}{rest}")
 }
 
-fn symptom(step: &PathStep) -> String {
+pub(super) fn symptom(step: &PathStep) -> String {
     let since = since(step.since.as_ref());
     step.symptom
         .as_ref()
@@ -172,6 +173,9 @@ impl Lines {
         symptom += &since(diagnosis.since.as_ref());
         if diagnosis.since_or_earlier && diagnosis.since.is_some() {
             symptom += " or earlier";
+        }
+        if let Some(onset) = &diagnosis.onset {
+            symptom += &format!(", after another symptom at {}", point(onset));
         }
         self.add("Symptom:", &symptom);
 
@@ -229,7 +233,7 @@ impl Lines {
                 }
                 self.add("Unknown:", &text);
             }
-            diagnosis.repair.iter().for_each(|it| self.repair(it));
+            self.advice(diagnosis);
             return;
         };
 
@@ -238,11 +242,27 @@ impl Lines {
             _ => "Suspect:",
         };
         self.change(0, label, &cause.change, &cause.evidence);
-        diagnosis.repair.iter().for_each(|it| self.repair(it));
-        diagnosis.git.iter().for_each(|it| self.git(it));
+        self.operation(cause, diagnosis);
+        self.advice(diagnosis);
         for (index, caveat) in cause.caveats.iter().enumerate() {
             self.add_ranked(index, "But:", caveat);
         }
+    }
+
+    fn operation(&mut self, cause: &Culprit, diagnosis: &Diagnosis) {
+        for link in cause.together.iter().take(MAX_TOGETHER) {
+            self.go_on(&what_changed(link));
+        }
+        let Some(operation) = &cause.operation else {
+            return;
+        };
+
+        let mut commands = diagnosis.repair.iter().flat_map(|it| &it.commands);
+        let mut text = format!("as a part of {}", operation.text);
+        if !commands.any(|it| it.contains(&operation.id)) {
+            text += &format!(", whose id is {}", operation.id);
+        }
+        self.go_on(&text);
     }
 
     fn surroundings(&mut self, diagnosis: &Diagnosis) {
@@ -275,48 +295,13 @@ impl Lines {
         }
     }
 
-    fn repair(&mut self, repair: &Repair) {
-        let mut commands = repair.commands.iter();
-        match (&repair.kind, commands.next()) {
-            (RepairKind::Undo, Some(undo)) => self.add("Undo:", undo),
-            (RepairKind::DryRun, Some(dry_run)) => {
-                if !repair.reason.is_empty() {
-                    self.add("Note:", &repair.reason);
-                }
-                self.add("Try:", &format!("{dry_run}  # untested"))
-            }
-            (RepairKind::Supply, _) => self.add("Missing:", &repair.reason),
-            (_, first) => {
-                self.add("Stale:", &repair.reason);
-                first.iter().for_each(|it| self.add("Restart:", it));
-            }
-        }
-        commands.for_each(|it| self.add("Then:", it));
-    }
-
-    fn git(&mut self, git: &GitRepair) {
-        if let Some(warning) = &git.warning {
-            self.add("Warning:", warning);
-        }
-        self.add("In git:", &git.step);
-        if let Some(undo) = &git.afterwards {
-            let purpose = "returns what git cannot: data, addresses and generated Secrets";
-            self.add("Afterwards:", &format!("{undo}  # {purpose}"));
-        }
-    }
-
     fn change(&mut self, rank: Rank, label: &str, link: &Link, evidence: &str) {
         let event = &link.event;
         let (revision, time, actor) = (event.revision, event.when(), actor(&event.actor));
         let text = format!("revision {revision} at {time}, {actor}: {evidence}");
         self.add_ranked(rank, label, &text);
 
-        let diff = link.diff.as_deref().unwrap_or_default();
-        let fields = link
-            .change
-            .as_ref()
-            .map(|it| format!(" {}", changes(it, diff)));
-        self.go_on(&(subject(event, link.key.as_ref()) + &fields.unwrap_or_default()));
+        self.go_on(&what_changed(link));
         if let Some(managed) = &link.managed {
             self.go_on(&format!("for {}", managed.text));
         }
@@ -327,6 +312,16 @@ impl Lines {
             .iter()
             .for_each(|it| self.add("Note:", it));
     }
+}
+
+/// The object, and what happened to it.
+fn what_changed(link: &Link) -> String {
+    let diff = link.diff.as_deref().unwrap_or_default();
+    let fields = link
+        .change
+        .as_ref()
+        .map(|it| format!(" {}", changes(it, diff)));
+    subject(&link.event, link.key.as_ref()) + &fields.unwrap_or_default()
 }
 
 fn since(start: Option<&Point>) -> String {
@@ -375,6 +370,65 @@ REVISION   TIME   ACTOR     OBJECT                CHANGE
 More:    reckon history -A --since 7
 ";
         assert_eq!(text(&message(diagnosis), &Frame::default()), expected);
+    }
+
+    #[test]
+    fn an_operation_is_one_cause_with_all_that_its_undo_does() {
+        let key = |name: &str| json!({"resource": "secrets", "namespace": "shop", "name": name});
+        let mut cause = suspect(20);
+        cause["together"] = json!([{"revision": 21, "key": key("login"), "change": "deleted"}]);
+        cause["operation"] = json!({"text": "Helm upgrade web v2", "id": "1-2"});
+        let also = json!([{"key": key("login"), "change": "created"}, {"key": key("new"), "change": "deleted"}]);
+        let mut record = change(19);
+        record["helmRecord"] = json!(true);
+        let diagnosis = json!({
+            "symptom": "down", "causes": [cause], "nearby": [record], "later": [change(21)], "ownLater": [21],
+            "repair": {"kind": "undo", "commands": ["reckon undo --id 1-2"], "also": also},
+        });
+        let expected = "\
+Symptom: down
+Suspect: revision 20 at T, ann: it came before
+         configmaps/shop/web created
+         secrets/shop/login deleted
+         as a part of Helm upgrade web v2
+Undo:    reckon undo --id 1-2
+         it also deletes secrets/shop/new
+         it also brings back secrets/shop/login
+";
+        assert_eq!(text(&message(diagnosis), &Frame::default()), expected);
+    }
+
+    #[test]
+    fn missing_does_not_repeat_the_reason() {
+        for (needed, is_shown) in [("it has no node", false), ("a Secret", true)] {
+            let repair =
+                json!({"kind": "supply", "reason": format!("web has never worked: {needed}")});
+            let diagnosis =
+                json!({"symptom": "down", "reason": "it has no node", "repair": repair});
+            let answer = text(&message(diagnosis), &Frame::default());
+            assert_eq!(answer.contains("Missing:"), is_shown, "{answer}");
+        }
+    }
+
+    #[test]
+    fn the_failing_objects_later_changes_need_no_room() {
+        let diagnosis = json!({
+            "symptom": "down", "since": {"revision": 50, "time": "T"}, "onset": {"revision": 30, "time": "T"},
+            "nearby": [change(25)], "later": [change(42), change(41), change(40)], "ownLater": [41, 40],
+        });
+        let frame = Frame {
+            lines: MAX_LINES,
+            middle: "",
+        };
+        let expected = "\
+Symptom: down, since T (revision 50), after another symptom at T (revision 30)
+Unknown: no change was found that explains it
+REVISION   TIME   ACTOR     OBJECT                CHANGE
+30         T      ← onset
+40         T      ann       configmaps/shop/web   created
+41         T      ann       configmaps/shop/web   created
+";
+        assert_eq!(text(&message(diagnosis), &frame), expected);
     }
 
     #[test]

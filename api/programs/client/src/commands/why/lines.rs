@@ -1,5 +1,8 @@
 //! The labelled lines of one answer, of which the least important go if there is no room.
 
+use protocol::Key;
+
+use crate::commands::event_text::key;
 use crate::output::escape;
 
 /// How soon a part is left out: the highest first.
@@ -73,4 +76,14 @@ impl Lines {
 
 pub fn line(label: &str, rest: &str) -> String {
     format!("{label:<8} {}\n", escape(rest))
+}
+
+/// The first `count` objects, and the number of the others.
+pub fn some_of<'a>(keys: impl ExactSizeIterator<Item = &'a Key>, count: usize) -> String {
+    let more = keys.len().saturating_sub(count);
+    let mut names = Vec::from_iter(keys.take(count).map(key));
+    if more > 0 {
+        names.push(format!("and {more} more"));
+    }
+    names.join(", ")
 }

@@ -18,7 +18,8 @@ pub fn waiting(reasons: &[WaitReason]) -> String {
     reasons.iter().map(line).collect()
 }
 
-pub fn scheduling(scheduling: &Scheduling) -> String {
+/// Where a pod runs, without the filters and scores.
+pub fn node(scheduling: &Scheduling) -> String {
     let node = escape(scheduling.node.as_deref().unwrap_or_default());
     let mut text = String::new();
     if let Some(Bind { event, reason }) = &scheduling.bind {
@@ -30,6 +31,11 @@ pub fn scheduling(scheduling: &Scheduling) -> String {
     } else if !node.is_empty() {
         text += &format!("\nOn the node {node}\n");
     }
+    text
+}
+
+pub fn scheduling(scheduling: &Scheduling) -> String {
+    let mut text = node(scheduling);
     if let Some(reason) = &scheduling.no_trace {
         let reason = match reason {
             NoTrace::Pruned => "the history of that decision has been pruned",

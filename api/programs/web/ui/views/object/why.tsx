@@ -30,7 +30,7 @@ export function Why({ of }: { of: Key }) {
           {diagnosis && (
             <section className="card" aria-label="Diagnosis">
               <h2>Diagnosis</h2>
-              <DiagnosisFacts of={diagnosis} />
+              <DiagnosisFacts of={diagnosis} subject={of} />
             </section>
           )}
           {!!state?.waiting.length && (

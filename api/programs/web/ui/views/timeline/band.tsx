@@ -79,7 +79,9 @@ export function Explanation({ of }: { of: Key }) {
         <ObjectLink of={of} />
       </h2>
       <Loaded query={query} what="the diagnosis">
-        {({ diagnosis }) => (diagnosis ? <DiagnosisFacts of={diagnosis} /> : <Notice title="It is not there at this moment" />)}
+        {({ diagnosis }) =>
+          diagnosis ? <DiagnosisFacts of={diagnosis} subject={of} /> : <Notice title="It is not there at this moment" />
+        }
       </Loaded>
     </aside>
   );
