@@ -2,7 +2,8 @@
 """Makes mistakes under real Argo CD, follows Reckon's advice, and judges the result: `make test-gitops`. Run it under `.ci/isolated`.
 
 A case is the name of a fixed one, or a seed, names, or both, joined by +. A seed draws all that is not named. With `mirror`,
-a case runs on a real Kubernetes, and only the attribution on its mirror is checked.
+a case runs on a real Kubernetes, and only the attribution on its mirror is checked. `conditions` stands for all fixed cases about
+the conditions under which an undo stands.
 """
 
 import argparse
@@ -23,6 +24,7 @@ from pathlib import Path
 from gitops.argo import Argo
 from gitops.cases import FIXED_CASES
 from gitops.cluster import Cluster, MirroredKubernetes
+from gitops.conditions import CONDITIONS
 from gitops.judge import Case, Verdict
 from gitops.plan import MIRROR, NAMES, ImpossiblePlan, Plan, draw
 from gitops.scene import Scene
@@ -150,6 +152,7 @@ def main() -> str | None:
     options = parser.parse_intermixed_args()
     options.manifests = options.manifests.resolve()
     words = options.cases or [*FIXED_CASES, *map(str, random.sample(range(10**6), DRAWN_CASES)), *MIRROR_CASES]
+    words = [case for word in words for case in (CONDITIONS if word == "conditions" else [word])]
     try:
         jobs = [Job(word, FIXED_CASES[word].plan if word in FIXED_CASES else draw(word)) for word in words]
     except ImpossiblePlan as error:

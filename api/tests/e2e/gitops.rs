@@ -34,6 +34,12 @@ fn full_a_recovery_names_the_applications_that_will_sync_again() {
 
 #[test]
 #[ignore = "long"]
+fn full_an_undo_stands_under_each_condition_that_it_names() {
+    judge(&["conditions"]);
+}
+
+#[test]
+#[ignore = "long"]
 fn full_the_commands_of_the_page_work() {
     judge(&["page"]);
 }

@@ -9,6 +9,7 @@ from lab.failure import require
 from gitops import advice, mistakes, page
 from gitops.argo import CONTROLLER
 from gitops.cluster import Output
+from gitops.conditions import CONDITIONS
 from gitops.judge import misleads, names_request
 from gitops.mistakes import Commit, Request
 from gitops.plan import Plan
@@ -143,4 +144,4 @@ FIXED_CASES = {
     "which_commit": FixedCase(Plan("bad_commit", commit_on_top="same_push"), which_commit),
     "recovery": FixedCase(Plan("bad_commit"), recovery, needs_own_cluster=True),
     "page": FixedCase(Plan(layout="root"), page.follow, needs_own_cluster=True),
-}
+} | {name: FixedCase(Plan(), condition.check) for name, condition in CONDITIONS.items()}
