@@ -331,7 +331,7 @@ impl Links {
         if HelmRecord::of(key).is_some() && may_be_for(&Flux, write.version) {
             return self.search(RELEASES, &key.namespace, write);
         }
-        if may_be_for(&argo::ArgoCd, write.version) {
+        if may_be_by(&argo::ArgoCd, write.version) {
             return self.search(APPLICATIONS, &key.name, write);
         }
         Ok(None)
