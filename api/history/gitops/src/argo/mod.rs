@@ -210,7 +210,8 @@ fn entry(resource: &Value) -> Listed {
         kind: text(&resource["kind"]).to_owned(),
         namespace: text(&resource["namespace"]).to_owned(),
         name: text(&resource["name"]).to_owned(),
-        is_wanted: resource["requiresPruning"] != true,
+        // A comparison that could not read the source marks every object for pruning.
+        is_wanted: resource["requiresPruning"] != true || resource["status"] == "Unknown",
     }
 }
 
