@@ -116,7 +116,8 @@ fn may_go_together(lead: &Lead, other: &Lead) -> bool {
 pub fn join_untested(leads: &mut [Lead]) {
     let untested = leads.iter_mut().filter(|it| it.finding == Finding::Untried);
     for whole in untested.filter_map(|it| it.whole.as_mut()) {
-        whole.take_companions();
+        let writes = whole.companion_writes();
+        whole.further.extend(writes);
     }
 }
 
@@ -159,17 +160,26 @@ impl Whole {
         companions.filter(|it| self.covers(it.event.last))
     }
 
-    /// Adds a command's other changes that can matter to the undo. False if there are none.
-    pub fn take_companions(&mut self) -> bool {
-        if self.helm().is_some() || !self.further.is_empty() {
-            return false;
+    /// For a command: the undo with each one of its other changes that can matter, and with all of them.
+    pub fn widened(&self) -> Vec<Self> {
+        let writes = self.companion_writes();
+        let mut sets = Vec::from_iter(writes.iter().map(|it| vec![it.clone()]));
+        if writes.len() > 1 {
+            sets.push(writes);
         }
 
-        // The undo of a cascade takes its request.
-        let is_direct = |it: &&Candidate| it.event.last == it.version.event.last;
-        let companions = self.companions.iter().filter(is_direct);
-        self.further.extend(companions.map(|it| it.version.clone()));
-        !self.further.is_empty()
+        let with = |further| Self {
+            further,
+            ..self.clone()
+        };
+        sets.into_iter().map(with).collect()
+    }
+
+    /// Empty for Helm, whose undo has them already. A cascade is left out, because its undo takes its request.
+    fn companion_writes(&self) -> Vec<Version> {
+        let companions = self.companions.iter().filter(|_| self.helm().is_none());
+        let direct = companions.filter(|it| it.event.last == it.version.event.last);
+        direct.map(|it| it.version.clone()).collect()
     }
 
     /// Adds all of a Helm operation to the undo, or the part that the caller sees and may undo.

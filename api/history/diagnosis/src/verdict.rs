@@ -86,24 +86,12 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
                     .invert(lead, &together, count < MAX_TRIALS)
                     .unwrap_or(Finding::Untried)
             };
-
-            // Two writes of one command may need each other, as a renamed key and the reference to it do.
-            if finding == Finding::Remains
-                && let Some(mut whole) = lead.whole.clone()
-                && whole.take_companions()
-            {
-                let wider = Lead {
-                    whole: Some(whole),
-                    ..lead.clone()
-                };
-                let finding = trials.invert(&wider, &together, count < MAX_TRIALS);
-                if let Some(finding @ Finding::Cures(_)) = finding {
-                    leads[at] = Lead { finding, ..wider };
-                    continue;
-                }
-            }
             leads[at].finding = finding;
         }
+        if !leads.iter().any(Lead::is_confirmed) {
+            trials.try_together(leads, &open);
+        }
+
         let is_open = |it: &Lead| {
             it.candidate.timing == Timing::Untested
                 && it.finding == Finding::Untried
@@ -119,6 +107,29 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
 }
 
 impl Trials<'_> {
+    /// Writes of one command may need each other, as a renamed key and the reference to it do. The smallest set that cures is taken.
+    fn try_together(&mut self, leads: &mut [Lead], open: &[usize]) {
+        let mut sets = Vec::new();
+        for at in open.iter().copied() {
+            let whole = leads[at].whole.as_ref();
+            if let Some(whole) = whole.filter(|_| leads[at].finding == Finding::Remains) {
+                sets.extend(whole.widened().into_iter().map(|it| (at, it)));
+            }
+        }
+        sets.sort_by_key(|(_, whole)| whole.further().len());
+
+        for (count, (at, whole)) in sets.into_iter().enumerate() {
+            let mut wider = leads[at].clone();
+            wider.whole = Some(whole);
+            let finding = self.invert(&wider, &[&wider.candidate], count < MAX_TRIALS);
+            if let Some(finding @ Finding::Cures(_)) = finding {
+                wider.finding = finding;
+                leads[at] = wider;
+                return;
+            }
+        }
+    }
+
     /// None if a sandbox cannot tell.
     fn invert(
         &mut self,
