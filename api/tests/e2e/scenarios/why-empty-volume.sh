@@ -18,7 +18,7 @@ ready db 1
 first=$(volume data-db-0)
 
 delete_database
-run 0 apply --wait --quiet-period 3s --undo-on-failure -f <(database db 1 '{whenDeleted: "Delete"}')
+run 0 apply --wait 2m --quiet-period 3s --undo-on-failure -f <(database db 1 '{whenDeleted: "Delete"}')
 never_says 'replaces a claim'
 for subject in pvc/data-db-0 deployment/web '-n default' statefulset/db; do
     # shellcheck disable=SC2086
