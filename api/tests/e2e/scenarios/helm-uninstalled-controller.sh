@@ -16,15 +16,15 @@ helm uninstall edge
 await web:1 serving
 run 0 why ingress/web
 says '^(Undo|Try): +reckon undo --id '
-advice=$said
+first_answer=$said
 
 run 1 undo "$(reckon history ingressclass/edge -o json | jq '[.items[].revision] | max')" --yes --wait
 says 'only a part of Helm uninstall edge v1, which also changed apps/deployments/default/edge; to undo all of it: reckon undo --id '
 says 'not known to be back'
 never_says 'The service is back'
-grep -qF -- "$(printed 'to undo all of it: ')" <<<"$advice" || wrong 'why and undo name different operations'
+grep -qF -- "$(printed 'to undo all of it: ')" <<<"$first_answer" || wrong 'why and undo name different operations'
 
-said=$advice
+said=$first_answer
 follow_advice 0 --yes --wait
 says 'The service is back'
 never_says 'only a part|Unhealthy|reports no health'
