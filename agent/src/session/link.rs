@@ -199,8 +199,13 @@ impl Link<'_> {
                 () = self.commands.closed() => return "the agent is shutting down".to_owned(),
                 message = down.next() => {
                     heard = Instant::now();
+                    let had_snapshot = self.session.has_snapshot();
                     if let Err(reason) = self.receive(message).await {
                         return reason;
+                    }
+                    // This heartbeat lets the server send the next agent's snapshot.
+                    if !had_snapshot && self.session.has_snapshot() {
+                        beats.reset_immediately();
                     }
                     continue;
                 }

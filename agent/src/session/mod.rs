@@ -212,6 +212,11 @@ impl Session {
         self.phase != Phase::Opening
     }
 
+    /// Whether this session's snapshot has ended.
+    pub fn has_snapshot(&self) -> bool {
+        self.phase == Phase::Live
+    }
+
     /// A connection was made: what comes next must be a Welcome.
     pub fn reopen(&mut self) {
         self.phase = Phase::Opening;

@@ -146,6 +146,24 @@ async fn a_pod_runs_and_goes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_heartbeat_follows_the_snapshot_at_once_and_the_next_keeps_its_period() {
+    let (mut sessions, _, task) = start(1);
+    let (mut up, down) = sessions.recv().await.unwrap();
+    next(&mut up).await;
+    say(&down, welcome(1)).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
+
+    let ended = Instant::now();
+    say(&down, Down::SnapshotEnd(Default::default())).await;
+    for due in [0, 2].map(Duration::from_secs) {
+        assert_matches!(up.recv().await.unwrap().kind, Some(Up::Heartbeat(_)));
+        assert_eq!(ended.elapsed(), due);
+        say(&down, Down::HeartbeatAck(Default::default())).await;
+    }
+    task.abort();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restarted_node_reports_the_stored_status_unless_the_pod_is_no_longer_ready() {
     const LONG_AGO: &str = "1969-07-20T20:17:40Z";
     let mut pod = json!({

@@ -19,6 +19,7 @@ mod route;
 mod service;
 mod session;
 mod session_liveness;
+mod snapshot_slots;
 mod static_pod;
 mod storage;
 mod streams;
@@ -87,6 +88,7 @@ struct Inner {
     /// A permit for each tunnel of this server's own clients.
     stream_pools: StreamPools,
     write_slots: write_slots::WriteSlots,
+    snapshot_slots: snapshot_slots::SnapshotSlots,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -123,6 +125,7 @@ impl Hub {
             has_old_agent: AtomicBool::new(false),
             stream_pools: StreamPools::of_server(),
             write_slots: Default::default(),
+            snapshot_slots: Default::default(),
             tasks: Mutex::default(),
         }));
         let tasks = vec![

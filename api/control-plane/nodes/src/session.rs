@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::{Stream, StreamExt};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -147,21 +147,9 @@ impl Hub {
         }
         drop(registration);
 
-        let welcome = Welcome {
-            epoch,
-            cluster_id: replica.view().cluster.to_string(),
-            revision: replica.view().revision,
-            heartbeat_ms: HEARTBEAT_MS,
-            usage_period_ms: self.usage_period().as_millis() as u32,
-            session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
-            lineage: Some(lineage_of(&replica.view())),
-            is_resumed: hello.held.is_some(),
-        };
-        if outbound
-            .send(message(server_message::Kind::Welcome(welcome)))
-            .await
-            .is_err()
-        {
+        let is_resumed = hello.held.is_some();
+        let welcome = self.welcome(epoch, is_resumed);
+        if outbound.send(welcome).await.is_err() {
             return SessionEnd::Closed;
         }
         // It vouches until the first heartbeat, which may be seconds after a slow opening.
@@ -186,9 +174,8 @@ impl Hub {
             reports: reports.clone(),
             end,
         };
-        if self.0.router.send(follow).await.is_err() {
-            return SessionEnd::Unavailable("this server is stopping".to_owned());
-        }
+        let heartbeats = Notify::new();
+        let mut snapshot = (self.send_snapshot(follow, is_resumed, &heartbeats).boxed()).fuse();
         if registers_later {
             reports.register(hello);
         }
@@ -213,6 +200,7 @@ impl Hub {
                 _ = ended.wait_for(|end| *end) => break SessionEnd::Unavailable("the session was closed by this server".to_owned()),
                 // Without the worker, heartbeats would keep alive a session whose reports are lost.
                 Err(error) = &mut worker => break SessionEnd::Unavailable(format!("failed to write the node's reports: {error}")),
+                Err(end) = &mut snapshot => break end,
                 next = timeout(SESSION_TIMEOUT, inbound.next()) => next,
             };
             let kind = match next {
@@ -228,6 +216,7 @@ impl Hub {
                     break SessionEnd::Protocol("duplicate Hello".to_owned());
                 }
                 agent_message::Kind::Heartbeat(_) => {
+                    heartbeats.notify_waiters();
                     let view = replica.view();
                     let ack = HeartbeatAck {
                         revision: view.revision,
@@ -273,6 +262,20 @@ impl Hub {
                 break SessionEnd::Fenced(reason);
             }
         }
+    }
+
+    fn welcome(&self, epoch: u64, is_resumed: bool) -> ServerMessage {
+        let view = self.replica().view();
+        message(server_message::Kind::Welcome(Welcome {
+            epoch,
+            cluster_id: view.cluster.to_string(),
+            revision: view.revision,
+            heartbeat_ms: HEARTBEAT_MS,
+            usage_period_ms: self.usage_period().as_millis() as u32,
+            session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
+            lineage: Some(lineage_of(&view)),
+            is_resumed,
+        }))
     }
 
     fn heard(&self, node: &str, epoch: u64) {

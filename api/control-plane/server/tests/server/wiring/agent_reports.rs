@@ -7,6 +7,7 @@ mod liveness;
 mod mirror_pods;
 mod pod_cidrs;
 mod resume;
+mod snapshot_slots;
 mod unreadable_secrets;
 mod unsupported;
 mod volume_count;
