@@ -23,7 +23,7 @@ use past::{Cut, Reader};
 use restore_rules::credentials;
 use restore_rules::live_state::LiveState;
 pub use restore_rules::revoked::OpenSecret;
-use restore_rules::verdict::render::unknown_live_kind;
+use restore_rules::verdict::warnings::unknown_live_kind;
 pub use revoked::RevokedBinding;
 use serde::Serialize;
 use serde_json::Value;

@@ -23,7 +23,7 @@ use crate::programs::Programs;
 use crate::reason::{Class, Reason, Stance, Warning};
 use crate::step::{Restored, Step};
 use crate::target::Target;
-use crate::verdict::{self, Commands, Recheck, Verdicts, render};
+use crate::verdict::{self, Commands, Recheck, Verdicts, render, sentences};
 use crate::writes::{self, Plan, reallocate};
 
 #[derive(Clone)]
@@ -58,7 +58,7 @@ impl Run {
     pub fn new(reader: Reader, view: &View, request: RestoreRequest, mut goal: Goal) -> Read<Self> {
         let sets_stamps = !goal.is_mirror;
         if !sets_stamps && !request.replace_claims.is_empty() {
-            let why = format!("replaceClaims {}", render::NOT_ON_A_MIRROR);
+            let why = format!("replaceClaims {}", sentences::NOT_ON_A_MIRROR);
             return Err(StatusError::bad_request(why));
         }
 

@@ -1,16 +1,18 @@
 //! The last stage: says of each selected object whether it is back.
 //!
 //! A verdict starts as unchecked. Only `compare`, the final comparison with the cluster, makes it back. `recheck` looks for what an
-//! operator has deleted again, `render` makes the result, `command` and `report` its commands and items, `managers`
-//! its words about Argo CD and Flux, and `revocations` those about revoked access.
+//! operator has deleted again, `render` makes the result, `command` and `report` its commands and items, `sentences` and `warnings`
+//! its words, `managers` those about Argo CD and Flux, and `revocations` those about revoked access.
 
 mod command;
 mod compare;
 mod managers;
 mod recheck;
-pub mod render;
+pub(crate) mod render;
 pub mod report;
 pub mod revocations;
+pub(crate) mod sentences;
+pub mod warnings;
 
 use std::collections::BTreeMap;
 
