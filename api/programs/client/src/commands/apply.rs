@@ -94,6 +94,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     );
     if args.wait.is_some() {
         client.require_supported_release().await?;
+        super::health_watch::require_rights(&client, namespace.map_or("default", String::as_str))
+            .await
+            .context("nothing was applied")?;
     }
     let report: Received<ApplyResult> = match client.post(&path, &ApplyRequest { files }).await {
         Err(RequestError::Rejected { code, message, .. }) if code == 422 => bail!(message),

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result};
-use protocol::{Faults, HealthState};
+use protocol::{ChangePage, Faults, HealthState};
 use release_gate::{Limits, Verdict, Watch};
 use tokio::time::{Instant, sleep};
 
@@ -14,6 +14,21 @@ use crate::rest::{Client, RequestError};
 
 pub const BACK: &str = "The service is back: the changed objects, and all that depends on them, are as well as before.";
 pub const NOT_BACK: &str = "The service is not back.";
+
+/// Fails if the caller may watch neither the cluster nor `namespace`. A search of that namespace's pods needs the same rights, and no
+/// diagnosis. Any other trouble is left for the command's own requests to report.
+pub async fn require_rights(client: &Client, namespace: &str) -> Result<()> {
+    let path = format!(
+        "/reckon/v1/changes?resource=pods&namespace={}&limit=1",
+        escape(namespace)
+    );
+    match client.read::<ChangePage>(&path).await {
+        Err(error) if error.code() == Some(403) => Err(error).with_context(|| {
+            format!("--wait needs the right to the history of the pods in {namespace}")
+        }),
+        _ => Ok(()),
+    }
+}
 
 pub struct Subject<'a> {
     pub client: &'a Client,
