@@ -111,7 +111,8 @@ impl Case {
     ) -> Read<Self> {
         let Walk { path, branches } = walk;
         let mut leads = rank::leads(scene, &path);
-        operations::join(scene, &mut leads);
+        operations::join(scene, &path, &mut leads);
+        rank::sort(&mut leads, &path, "");
         verdict::test(scene, &path, &mut leads, sandboxes);
         operations::join_untested(&mut leads);
         rank::sort(&mut leads, &path, "");

@@ -10,7 +10,7 @@ use past::Version;
 use past::operation::{Helm, HelmRecord, Operation};
 use protocol::{ChangeType, NamedOperation, SideEffect, shell_quote};
 
-use crate::candidates::{self, Candidate};
+use crate::candidates::{self, Candidate, Timing};
 use crate::forecast::NewFault;
 use crate::graph::{self, Relation};
 use crate::rank::{Finding, Lead};
@@ -48,9 +48,10 @@ pub struct Undo {
 }
 
 /// Gives each lead its operation. `leads` has the likeliest first.
-pub fn join(scene: Scene, leads: &mut [Lead]) {
+pub fn join(scene: Scene, path: &[Hop], leads: &mut [Lead]) {
     let found = leads.iter().take(MAX_LEADS);
     let found = Vec::from_iter(found.map(|it| of_candidate(scene, &it.candidate)));
+    date_by_rollout(&found, leads);
 
     for (at, operation) in found.iter().enumerate() {
         let Some(operation) = operation else {
@@ -62,7 +63,7 @@ pub fn join(scene: Scene, leads: &mut [Lead]) {
             let can_matter = match operation {
                 // A chart's version label replaces the pods, as a checksum does.
                 Operation::Helm(_) => !change.is_unlikely || change.sets_own_spec(),
-                _ => !change.is_unlikely && may_go_together(lead, other),
+                _ => !change.is_unlikely && may_go_together(path, lead, other),
             };
             can_matter && change.event.last != lead.candidate.event.last
         };
@@ -101,8 +102,40 @@ fn of_candidate(scene: Scene, candidate: &Candidate) -> Option<Operation> {
     reader.operation(&write).filter(|it| it.id().is_some())
 }
 
+/// A command that changes a workload starts a rollout, and with it the symptom, while it is still writing. Its remaining writes did not
+/// come after the fault. `found` has the operations of the first leads.
+fn date_by_rollout(found: &[Option<Operation>], leads: &mut [Lead]) {
+    let command = |at: usize| match &found[at] {
+        Some(operation @ Operation::Command(_)) => operation.id(),
+        _ => None,
+    };
+    let rollouts = (0..found.len()).filter(|at| {
+        let change = &leads[*at].candidate;
+        change.timing == Timing::Untested && change.sets_own_spec()
+    });
+    let rollouts = Vec::from_iter(rollouts.filter_map(|at| Some((leads[at].hop, command(at)?))));
+
+    for (at, lead) in leads.iter_mut().enumerate().take(found.len()) {
+        let is_part = command(at).is_some_and(|id| rollouts.contains(&(lead.hop, id)));
+        if is_part && lead.candidate.timing == Timing::Later {
+            lead.candidate.timing = Timing::Untested;
+        }
+    }
+}
+
 /// For two writes of one command. Other applications and new objects are left alone.
-fn may_go_together(lead: &Lead, other: &Lead) -> bool {
+fn may_go_together(path: &[Hop], lead: &Lead, other: &Lead) -> bool {
+    let steps = &path[lead.hop.min(other.hop)..=lead.hop.max(other.hop)][1..];
+    let leaves_application = |step: &Hop| {
+        matches!(
+            step.relation,
+            Some(Relation::Calls | Relation::AdmittedBy | Relation::OperatedBy)
+        )
+    };
+    if steps.iter().any(leaves_application) {
+        return false;
+    }
+
     let is_near = |it: &Lead| {
         let dependency = &it.candidate.dependency;
         !it.is_bystander

@@ -6,11 +6,11 @@ use eventstore::Key;
 use protocol::{Health, HealthState, UnseenReason};
 
 use crate::graph::{self, Edge, Relation, Spread};
-use crate::health::{self, Defect, Fault, Source, defects};
+use crate::health::{self, Defect, Fault, Source, defects, pods};
 use crate::object::Decoded;
 use crate::onset::Onset;
 use crate::replaced_claims::{self, Predecessor};
-use crate::resources::{CLAIMS, NODES, has_pod_spec};
+use crate::resources::{CLAIMS, NODES, SERVICES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages};
 use crate::{node_disks, state};
@@ -201,6 +201,8 @@ pub struct Walker<'a> {
     scene: Scene<'a>,
     known: BTreeMap<Key, Hop>,
     visited: BTreeSet<Key>,
+    /// From the start to the hop whose dependencies are being visited.
+    trail: Vec<Key>,
     branches: Vec<Vec<Hop>>,
     finds_replaced_claims: bool,
 }
@@ -211,6 +213,7 @@ impl<'a> Walker<'a> {
             scene,
             known: BTreeMap::new(),
             visited: BTreeSet::new(),
+            trail: Vec::new(),
             branches: Vec::new(),
             finds_replaced_claims: true,
         }
@@ -276,6 +279,7 @@ impl<'a> Walker<'a> {
     fn beyond(&mut self, from: &Hop, victim: &Hop, depth: usize) -> Vec<Hop> {
         let (scene, mut paths) = (self.scene, Vec::new());
         let edges = [self.replaced_claims(from), leads(scene, from)];
+        self.trail.push(from.key.clone());
         for (edge, spread) in edges.into_iter().flatten() {
             if self.visited.len() >= MAX_OBJECTS || depth >= MAX_HOPS || !scene.reader.has_time() {
                 scene
@@ -341,12 +345,14 @@ impl<'a> Walker<'a> {
                     paths.push(path)
                 }
                 Some(_) if is_replaced => self.branch_off(from, path),
-                Some(_) if is_inferred && !is_in_time(scene, victim, &path) => {
+                Some(_) if is_inferred && !is_in_time(scene, victim, &path, &self.trail) => {
                     self.branch_off(from, path)
                 }
                 _ => paths.push(path),
             }
         }
+        self.trail.pop();
+
         paths.sort_by_cached_key(|path| {
             let is_guess = path[0].is_inferred || path[0].fault.is_none();
             let onset = path.iter().map(|it| it.onset.revision(scene)).min();
@@ -428,13 +434,21 @@ fn leads(scene: Scene, hop: &Hop) -> Vec<(Edge, Spread)> {
 }
 
 /// A dependency explains nothing if its client has started and worked without it, or failed well before it.
-fn is_in_time(scene: Scene, victim: &Hop, path: &[Hop]) -> bool {
+/// `trail` has the objects that lead to `path`.
+fn is_in_time(scene: Scene, victim: &Hop, path: &[Hop], trail: &[Key]) -> bool {
     let Some(fault) = &victim.fault else {
         return true;
     };
+    let leads_back = |hop: &Hop| {
+        let mut edges = leads(scene, hop).into_iter();
+        edges.any(|(edge, _)| trail.contains(&edge.to))
+    };
+    // The client's own Service, which a dependency calls, has failed with the client.
     let began = path
         .iter()
-        .map(|it| &it.onset)
+        .enumerate()
+        .filter(|(at, it)| *at == 0 || it.key.resource != SERVICES || !leads_back(it))
+        .map(|(_, it)| &it.onset)
         .min_by_key(|it| it.revision(scene))
         .unwrap_or(&victim.onset);
     let was_needed =
@@ -445,12 +459,28 @@ fn is_in_time(scene: Scene, victim: &Hop, path: &[Hop]) -> bool {
             .onset
             .tested
             .is_some_and(|it| path[0].onset.revision(scene) < it);
-    let had_worked = fault
-        .pod
-        .as_ref()
-        .zip(victim.onset.good)
-        .is_none_or(|(pod, good)| scene.earlier(good).get(pod.key()).is_some());
-    !is_old
-        && (began.revision(scene) <= victim.onset.revision(scene)
-            || (had_worked && began.time(scene).since_ms(victim.onset.time(scene)) <= LAG_MS))
+    if is_old {
+        return false;
+    }
+    if began.revision(scene) <= victim.onset.revision(scene) {
+        return true;
+    }
+    if began.time(scene).since_ms(victim.onset.time(scene)) > LAG_MS {
+        return false;
+    }
+
+    let Some((pod, good)) = fault.pod.as_ref().zip(victim.onset.good) else {
+        return true;
+    };
+    let pod_at = |revision| {
+        let earlier = scene.earlier(revision).get(pod.key());
+        earlier.filter(|it| it.stored.uid() == pod.stored.uid())
+    };
+    if pod_at(good).is_some() {
+        return true;
+    }
+
+    // The pod is new, so the onset is only the start of its rollout. That may have taken down a dependency which calls back.
+    let had_crashed = pod_at(began.revision(scene)).is_some_and(|it| pods::has_crashed(&it));
+    fault.stage == Stage::Runtime && !had_crashed && !path.iter().any(leads_back)
 }

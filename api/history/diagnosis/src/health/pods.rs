@@ -181,6 +181,11 @@ pub fn restarts(pod: &Value) -> i64 {
         .sum()
 }
 
+pub fn has_crashed(pod: &Value) -> bool {
+    let has_failed = |status: &Value| number(&status["state"]["terminated"]["exitCode"]) != 0;
+    restarts(pod) > 0 || container_statuses(pod).any(has_failed)
+}
+
 /// The latest start of a running container.
 pub fn started(pod: &Value) -> Option<Time> {
     container_statuses(pod)
