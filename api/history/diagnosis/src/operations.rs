@@ -125,7 +125,12 @@ fn date_by_rollout(found: &[Option<Operation>], leads: &mut [Lead]) {
 
 /// For two writes of one command. Other applications and new objects are left alone.
 fn may_go_together(path: &[Hop], lead: &Lead, other: &Lead) -> bool {
-    let steps = &path[lead.hop.min(other.hop)..=lead.hop.max(other.hop)][1..];
+    // A deeper change may end the fault alone, which its own trial cannot always show. It would then pass for a cure with any edit.
+    if other.hop > lead.hop {
+        return false;
+    }
+
+    let steps = &path[other.hop..=lead.hop][1..];
     let leaves_application = |step: &Hop| {
         matches!(
             step.relation,
