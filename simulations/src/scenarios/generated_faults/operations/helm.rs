@@ -189,6 +189,7 @@ async fn harmless_edit(stage: &mut Stage, may_start_pods: bool) {
         stage.harmless,
         may_start_pods,
     );
-    stage.submit("bystander", "apply", &[change]).await;
+    let user = format!("bystander-{}", stage.harmless);
+    stage.submit(&user, "apply", &[change]).await;
     stage.settle().await;
 }
