@@ -22,14 +22,19 @@ API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
 RECORDED = DATA.with_name("6ac9190b.answers.jsonl")
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS = {"elsewhere", "serverEvents", "settings", "volumesWithoutBackup"}
+NEW_FIELDS = {"differingSettings", "elsewhere", "serverEvents", "settings", "volumesWithoutBackup"}
 # The session's setting was the release's default, so only now is it among the flags for a new server.
 NEW_FLAG = "--manual-upgrade=false"
 # Once this object exists, a new server inherits the values of these flags, so no answer lists them.
 SETTINGS = "/apis/reckon.dev/v1/clustersettings/cluster"
 INHERITED_FLAGS = ("--archive=", "--node-grace=", "--election-timeout=")
 # The routes that the last release lacks, and those that only a mirror serves.
-UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
+UNCOMPARED_ROUTES = {
+    "GET /reckon/v1/node-requests",
+    "GET /reckon/v1/yaml",
+    "POST /reckon/v1/source-admission",
+    "POST /reckon/v1/source-audit",
+}
 
 
 def differences(path: str, old: Any, new: Any) -> Iterator[str]:

@@ -37,6 +37,12 @@ pub struct Difference {
     /// The object at the second moment.
     #[serde(deserialize_with = "json::optional")]
     pub after: Option<Value>,
+    /// With `form=yaml`, in place of `before`. Its keys are sorted, and it has no `metadata.generation`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_yaml: Option<String>,
+    /// The same in place of `after`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_yaml: Option<String>,
 }
 
 /// For each field of an object, the event that gave it its value.

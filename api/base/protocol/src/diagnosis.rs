@@ -174,6 +174,16 @@ pub struct ServerEvent {
     pub text: String,
 }
 
+impl ServerEvent {
+    /// None for any other event.
+    pub fn of(event: &eventstore::Envelope) -> Option<Self> {
+        Some(Self {
+            text: event.server_event()?.to_owned(),
+            at: Point::of(event),
+        })
+    }
+}
+
 /// An object on the way from a symptom to its root.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

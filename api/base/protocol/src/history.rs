@@ -268,7 +268,7 @@ pub struct Revision {
 pub struct Resource {
     /// Empty for the core group.
     pub group: String,
-    /// A served version, if it has one.
+    /// The version that the request names, or else the preferred one of those that are served.
     pub version: String,
     /// Such as `deployments`.
     pub plural: String,

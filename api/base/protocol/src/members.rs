@@ -1,7 +1,7 @@
 //! The cluster's servers, and changes of its membership.
 
-use crate::Build;
 use crate::open_enum::open_enum;
+use crate::{Build, ServerEvent};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::ops::Not;
@@ -29,6 +29,9 @@ pub struct MemberList {
     /// After a removal: the keys that no reachable server has any more, with the remedy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// With `events=true`: the latest ten new leaders, and servers that went or returned; newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<ServerEvent>,
 }
 
 /// A member or an invited server.

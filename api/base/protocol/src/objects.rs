@@ -1,4 +1,4 @@
-//! The objects that a search by name finds.
+//! The objects that a search by name finds, and one object as YAML.
 
 use crate::{Key, Point, Unseen};
 use schemars::JsonSchema;
@@ -14,6 +14,9 @@ pub struct FoundObjects {
     pub truncated: bool,
     /// What the answer could not see.
     pub unseen: Vec<Unseen>,
+    /// How the text was read, if it names a kind or a namespace. A part that it does not name is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_as: Option<Key>,
 }
 
 /// An object that exists, or that was deleted within retained history.
@@ -26,4 +29,14 @@ pub struct FoundObject {
     pub deleted: Option<Point>,
     /// For a deleted object: the last revision at which it existed.
     pub last_revision: Option<u64>,
+}
+
+/// An object at a moment, in the version that kubectl would have chosen then.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ObjectYaml {
+    /// The revision at which it was read.
+    pub revision: u64,
+    /// Its text.
+    pub yaml: String,
 }

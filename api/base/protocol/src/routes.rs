@@ -24,7 +24,17 @@ pub const ROUTES: &[Route] = &[
     ]),
     route("GET", "changes", "Search history", &[Json(of::<ChangePage>), Lines(of::<FollowLine>)]).query(SEARCH),
     route("GET", "objects", "Find objects of any kind by name, deleted ones included", &[Json(of::<FoundObjects>)]).query(&[
-        required("text", Text, "A part of the name."), NAMESPACE,
+        required("text", Text, "A part of the name, or an object as kubectl takes it or history prints it, such as `deploy/web`."), NAMESPACE,
+    ]),
+    route("GET", "yaml", "Get an object as `reckon get -o yaml` prints it, with a Secret's values masked", &[Json(of::<ObjectYaml>)]).query(&[
+        required("resource", Text, "The object's resource."),
+        NAMESPACE,
+        required("name", Text, "The object's name."),
+        AT,
+        optional("managedFields", Flag, "Keeps the managed fields."),
+    ]),
+    route("GET", "node-requests", "Get what the pods on a node request, as the scheduler counts it", &[Json(of::<NodeRequests>)]).query(&[
+        required("name", Text, "The node's name."), NAMESPACE, AT,
     ]),
     route("GET", "why", "Explain an object", &[Json(of::<Chain>)]).query(&[
         required("resource", Text, "The object's resource."),
@@ -34,7 +44,7 @@ pub const ROUTES: &[Route] = &[
         optional("state", Flag, "Adds the object's present state."),
         optional("diagnose", Flag, "Adds the symptom and the changes behind it."),
         AT,
-        SHOW_SECRETS,
+        optional("showSecrets", Flag, "`false` masks the values of Secrets everywhere, and `true` shows them. By default, only `chain` has them."),
     ]),
     route("GET", "faults", "List all that is unhealthy, grouped by root", &[Json(of::<Faults>)]).query(&[
         NAMESPACE, AT,
@@ -75,7 +85,9 @@ pub const ROUTES: &[Route] = &[
         TO,
         RESOURCE,
         NAMESPACE,
-        NAME,
+        optional("name", Text, "The object's name. Without `resource`, the objects of every kind that have it."),
+        optional("allNamespaces", Flag, "With `resource` and `name`: an empty `namespace` stands for all, and not for `default`."),
+        optional("form", Text, "How an item has its two versions: as `json`, which is the default, as `yaml`, or `none`."),
         optional("observed", Flag, "Also compares status and observed kinds."),
         optional("managedFields", Flag, "Also compares managed fields."),
         SHOW_SECRETS,
@@ -107,10 +119,11 @@ pub const ROUTES: &[Route] = &[
     route("GET", "resource", "Resolve a resource's name", &[Json(of::<Resource>)]).query(&[
         required("resource", Text, "A plural, kind or short name."),
         NAMESPACE,
+        AT,
     ]),
     route("GET", "revision", "Get the cluster's revision", &[Json(of::<Revision>)]).query(&[
         optional("cluster", Flag, "Adds the cluster's name."),
-        optional("parse", Text, "A moment as people type it. A time without an offset is in UTC."),
+        optional("parse", Text, "A moment as people type it. A time without an offset is in UTC. One in the future is refused."),
     ]),
     route("GET", "openapi.json", "Get this document", &[Json(of::<Value>)]),
     route("POST", "apply", "Apply manifests as one event", &[Json(of::<ApplyResult>)]).body(of::<ApplyRequest>).query(&[
@@ -121,9 +134,9 @@ pub const ROUTES: &[Route] = &[
         optional("dryRun", Text, "`All` writes nothing."),
     ]),
     route("POST", "restore", "Restore objects from history", &[Json(of::<RestoreResult>), Lines(of::<RestoreLine>)])
-        .body(of::<RestoreRequest>).query(&[NAMESPACE, LINES]),
+        .body(of::<RestoreRequest>).query(&[NAMESPACE, LINES, MASK_SECRETS]),
     route("POST", "restore/upload", "Restore objects from a backup", &[Json(of::<RestoreResult>), Lines(of::<RestoreLine>)])
-        .body(of::<RestoreRequest>).query(&[LINES]),
+        .body(of::<RestoreRequest>).query(&[LINES, MASK_SECRETS]),
     route("GET", "backup/base", "Download a page of a base", &[File, Json(of::<NoFile>)]).query(&[CONTINUE, FORMAT]),
     route("GET", "backup/events", "Download a segment of events", &[File, Json(of::<NoEvents>)]).query(&[AFTER, FORMAT]),
     route("GET", "backup/keys", "Download the encrypted keyring", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
@@ -147,7 +160,9 @@ pub const ROUTES: &[Route] = &[
         optional("digest", Text, "That checkpoint's digest. Required with `after`."),
     ]),
     route("GET", "checkpoint", "Sign the present digest", &[Json(of::<Checkpoint>)]),
-    route("GET", "members", "List the members", &[Json(of::<MemberList>)]),
+    route("GET", "members", "List the members", &[Json(of::<MemberList>)]).query(&[
+        optional("events", Flag, "Adds the servers' latest events."),
+    ]),
     route("POST", "members", "Invite a server", &[Json(of::<NewMember>)]).body(of::<MemberRequest>).creates(),
     route("POST", "members/transfer-leader", "Transfer leadership", &[Json(of::<MemberList>)]).body(of::<TransferRequest>),
     route("GET", "members/{name}/history", "List a member's changes", &[Json(of::<HistoryPage>)]).query(&[LIMIT, BEFORE]),
@@ -189,6 +204,7 @@ pub const SEARCH: &[Parameter] = &[
     optional("until", Text, "Only changes at or before this revision or time."),
     BEFORE,
     optional("user", Text, "Only changes by this user, controller or node."),
+    optional("byUsers", Flag, "Only users' own changes: not the deletions that follow from them, and not the servers' events."),
     optional("credential", Text, "Only the requests that were made with the certificate or token of this id, such as `JTI=…`."),
     optional("verb", Text, "Only these verbs, separated by commas."),
     optional("labelSelector", Text, "Only objects with these labels before or after the change."),
@@ -208,6 +224,7 @@ pub const SEARCH: &[Parameter] = &[
     optional("pretty", Flag, "Indents the answer."),
 ];
 
+const MASK_SECRETS: Parameter = optional("maskSecrets", Flag, "Masks the values of Secrets.");
 const RESOURCE: Parameter = optional(
     "resource",
     Text,

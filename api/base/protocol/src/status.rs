@@ -37,6 +37,9 @@ pub struct Status {
     pub majority_lost: bool,
     /// Problems that do not keep it from serving.
     pub warnings: Vec<String>,
+    /// For people: each setting that differs between the servers that answer this one, with their values.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differing_settings: Vec<String>,
     /// The members that it knows.
     pub members: Vec<Peer>,
     /// Which voters the cluster can lose now, as it sees the links between the members.

@@ -29,17 +29,39 @@ const BYTES_MAX: usize = 8 << 20;
 /// An object at `from` and at `to`.
 type Sides = [Option<Arc<Object>>; 2];
 
+/// How an item has its two versions.
+#[derive(Clone, Copy)]
+enum Form {
+    Json,
+    Yaml,
+    None,
+}
+
+impl Form {
+    fn parse(text: &str) -> Result<Self, StatusError> {
+        match text {
+            "" | "json" => Ok(Self::Json),
+            "yaml" => Ok(Self::Yaml),
+            "none" => Ok(Self::None),
+            other => Err(StatusError::bad_request(format!(
+                "form must be json, yaml or none, not {other:?}"
+            ))),
+        }
+    }
+}
+
 struct Page<'a> {
     call: &'a RequestContext,
     viewer: &'a Viewer,
     moments: [Moment; 2],
+    form: Form,
     limit: usize,
     items: Vec<Difference>,
     compared: usize,
     bytes: usize,
 }
 
-/// `?from=[&to=&namespace=&resource=&name=&observed=&managedFields=&showSecrets=&limit=&continue=]`
+/// `?from=[&to=&namespace=&resource=&name=&allNamespaces=&form=&observed=&managedFields=&showSecrets=&limit=&continue=]`
 pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let (from, to, after) = match call.query.text("continue") {
         "" => (call.query.text("from"), call.query.text("to"), None),
@@ -57,17 +79,21 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
         call,
         viewer,
         moments: [from, to],
+        form: Form::parse(call.query.text("form"))?,
         limit: limit.clamp(1, LIMIT_MAX) as usize,
         items: Vec::new(),
         compared: 0,
         bytes: 0,
     };
-    let last = match call.query.text("name") {
-        "" => {
-            page.authorize().await?;
-            blocking(|| page.fill(after))?
-        }
-        _ => page.compare_named().await.map(|()| None)?,
+    let is_one_object = !call.query.text("name").is_empty()
+        && !call.query.text("resource").is_empty()
+        && !call.query.flag("allNamespaces");
+    let last = if is_one_object {
+        page.compare_named().await?;
+        None
+    } else {
+        page.authorize().await?;
+        blocking(|| page.fill(after))?
     };
     let [from, to] = page.moments.each_ref().map(Moment::revision);
     let token = last.map(|key| {
@@ -125,6 +151,14 @@ pub async fn start_of_range(call: &RequestContext, text: &str) -> Result<u64, St
             .await?
             .revision())
     }
+}
+
+/// Sorted, because writers reorder fields, and without the generation, which differs whenever anything else does.
+fn comparable_yaml(mut object: Value) -> String {
+    if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+        metadata.shift_remove("generation");
+    }
+    encoding::yaml::to_string(&object)
 }
 
 /// The token holds both revisions, so that all pages compare the same two states, and the last key that was compared.
@@ -286,6 +320,11 @@ impl Page<'_> {
 
     fn compare(&mut self, kind: &Kind, key: &Key, sides: &Sides) {
         self.compared += 1;
+        let name = self.call.query.text("name");
+        if !name.is_empty() && key.name != name {
+            return;
+        }
+
         // An object of the namespace's predecessor counts as absent.
         let sides = &[0, 1].map(|side| {
             sides[side]
@@ -316,12 +355,24 @@ impl Page<'_> {
         if !self.call.query.flag("showSecrets") {
             mask::versions(kind, before.as_mut(), after.as_mut());
         }
-        self.items.push(Difference {
+
+        let mut item = Difference {
             key: key.into(),
             change,
-            before,
-            after,
-        });
+            ..Difference::default()
+        };
+        match self.form {
+            Form::Json => {
+                item.before = before;
+                item.after = after;
+            }
+            Form::Yaml => {
+                item.before_yaml = before.map(comparable_yaml);
+                item.after_yaml = after.map(comparable_yaml);
+            }
+            Form::None => {}
+        }
+        self.items.push(item);
     }
 
     /// An object without the fields that are not compared.

@@ -60,13 +60,16 @@ pub async fn revision(call: &RequestContext) -> Result<Reply, StatusError> {
                 .then(|| apiserver::registry::mirror::public_gaps(&view))
                 .flatten(),
             revision: view.revision,
-            parsed: parsed_moment(call, view.revision)?,
+            parsed: parsed_moment(call, view.revision).await?,
         },
     ))
 }
 
 /// The console has no parser of its own.
-fn parsed_moment(call: &RequestContext, revision: u64) -> Result<Option<String>, StatusError> {
+async fn parsed_moment(
+    call: &RequestContext,
+    revision: u64,
+) -> Result<Option<String>, StatusError> {
     let text = call.query.text("parse").trim();
     if text.is_empty() {
         return Ok(None);
@@ -77,6 +80,11 @@ fn parsed_moment(call: &RequestContext, revision: u64) -> Result<Option<String>,
         }
         Parsed::Number(number) => {
             super::query::check_not_far_ahead(number, revision)?;
+            if number > revision {
+                return Err(StatusError::bad_request(format!(
+                    "revision {number} is in the future; the current revision is {revision}"
+                )));
+            }
             number.to_string()
         }
         Parsed::Now => revision.to_string(),
@@ -85,6 +93,11 @@ fn parsed_moment(call: &RequestContext, revision: u64) -> Result<Option<String>,
             Time::from_ms(time.timestamp_millis()).milli()
         }
     };
+
+    // After a step back of the clock, history has times that are still to come. Only a read can tell those from the future.
+    if Time::parse(&exact).is_some_and(|time| time > call.replica().now()) {
+        crate::moment_or_now(call, &exact).await?;
+    }
     Ok(Some(exact))
 }
 

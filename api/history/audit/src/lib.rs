@@ -15,6 +15,8 @@ pub mod holds;
 pub mod last_change;
 pub mod managed;
 pub mod mutations;
+pub mod node_requests;
+mod object_text;
 pub mod objects;
 pub mod policy_check;
 pub mod query;
@@ -26,6 +28,7 @@ pub mod verify;
 pub mod viewer;
 mod viewer_objects;
 mod viewer_undo;
+pub mod yaml;
 
 pub use compare::moment_or_now;
 pub use history::of_hidden_key as object_history;

@@ -1,5 +1,7 @@
 //! `GET /reckon/v1/objects`: the objects of any kind whose names contain a text, deleted ones included.
 
+use crate::object_text::ObjectText;
+use crate::resource::{find, is_known};
 use crate::viewer::{Viewer, namespace_of};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
@@ -22,26 +24,36 @@ struct Search<'a> {
     view: &'a View,
     viewer: &'a Viewer,
     text: &'a str,
+    /// None for all.
+    resource: Option<&'a str>,
     /// Empty for all.
     namespace: &'a str,
     found: FoundObjects,
 }
 
 pub fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
-    let text = call.query.text("text").trim().to_lowercase();
+    let text = call.query.text("text").trim();
     if text.is_empty() {
         return Err(StatusError::bad_request(
             "text must be a part of an object's name",
         ));
     }
+
+    let catalog = call.api.catalogs().with_deleted().map_err(past_error)?;
+    let kind_of = |word: &str| find(&catalog, word).filter(|kind| is_known(call, viewer, kind));
+    let asked = ObjectText::parse(text, kind_of)?;
+    let namespace = searched_namespace(&asked, call.query.text("namespace"))?;
+    let resource = asked.kind.map(|kind| kind.resource());
+    let name = asked.name.to_lowercase();
+
     let store = call.replica().store();
     let view = store.view();
-    let namespace = call.query.text("namespace");
     let mut search = Search {
         store,
         view: &view,
         viewer,
-        text: &text,
+        text: &name,
+        resource: resource.as_deref(),
         namespace,
         found: FoundObjects::default(),
     };
@@ -50,16 +62,40 @@ pub fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusErro
         search.add_deleted()
     })
     .map_err(past_error)?;
+
     let mut found = search.found;
     found.truncated |= viewer.take_overflow();
     found.unseen = crate::unseen::of(call, viewer, None, namespace, &(0..=view.revision));
+    found.read_as = (asked.name != text).then(|| protocol::Key {
+        resource: resource.unwrap_or_default(),
+        namespace: asked.namespace.to_owned(),
+        name: asked.name.to_owned(),
+    });
     Ok(Reply::json(200, &found))
+}
+
+/// Empty for all. `given` is the query's.
+fn searched_namespace<'a>(asked: &ObjectText<'a>, given: &'a str) -> Result<&'a str, StatusError> {
+    if asked.kind.is_some_and(|kind| !kind.namespaced) {
+        return Ok("");
+    }
+    match (asked.namespace, given) {
+        ("", namespace) | (namespace, "") => Ok(namespace),
+        (named, given) if named == given => Ok(named),
+        (named, given) => Err(StatusError::bad_request(format!(
+            "the text names the namespace {named:?}, but the search is limited to the namespace {given:?}"
+        ))),
+    }
 }
 
 impl<'a> Search<'a> {
     fn resources(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         let all = self.view.resources().map(|resource| &**resource);
-        all.filter(|resource| *resource != EVENTS && !resource.starts_with('~'))
+        let wanted = self.resource;
+        all.filter(move |resource| match wanted {
+            Some(wanted) => *resource == wanted,
+            None => *resource != EVENTS && !resource.starts_with('~'),
+        })
     }
 
     fn is_in_namespace(&self, key: &Key) -> bool {

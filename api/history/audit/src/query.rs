@@ -22,7 +22,13 @@ pub(super) fn kind(call: &RequestContext) -> Result<&Kind, StatusError> {
 
 /// The object that `resource`, `namespace` and `name` of the query name.
 pub fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
-    let (kind, name) = (kind(call)?, call.query.text("name"));
+    let kind = kind(call)?;
+    Ok((kind, key_of(call, kind)?))
+}
+
+/// The object of a kind that `namespace` and `name` of the query name.
+pub(super) fn key_of(call: &RequestContext, kind: &Kind) -> Result<Key, StatusError> {
+    let name = call.query.text("name");
     if name.is_empty() {
         return Err(StatusError::bad_request(
             "name is required, as in resource=apps/deployments&namespace=default&name=web",
@@ -33,7 +39,7 @@ pub fn named(call: &RequestContext) -> Result<(&Kind, Key), StatusError> {
         "" => "default",
         namespace => namespace,
     };
-    Ok((kind, Key::new(kind.resource(), namespace, name)))
+    Ok(Key::new(kind.resource(), namespace, name))
 }
 
 /// Refuses to say that nothing ever happened to an object where history does not reach back to the first event.

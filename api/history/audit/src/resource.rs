@@ -1,8 +1,9 @@
 //! Resolves the resource that an audit request names, also if its CustomResourceDefinition has been deleted.
 //!
-//! `GET /reckon/v1/resource?resource=WORD` does only that, for the command line.
+//! `GET /reckon/v1/resource?resource=WORD[&at=]` does only that, for the command line and the console.
 
 use super::viewer::Viewer;
+use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Key;
@@ -11,8 +12,12 @@ use kinds::kind::Kind;
 use protocol::Resource;
 use types::error::StatusError;
 
-fn find<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
+pub(super) fn find<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
     catalog.by_resource(word).or_else(|| catalog.by_word(word))
+}
+
+fn is_builtin(word: &str) -> bool {
+    word.is_empty() || find(&Catalog::builtin(), word).is_some()
 }
 
 /// The request with a catalog of all history, if it names a resource that is not built in. The resource of a deleted
@@ -27,7 +32,6 @@ pub async fn with_custom_kinds(
         .split('/')
         .next()
         .unwrap_or_default();
-    let is_builtin = |word: &str| word.is_empty() || find(&Catalog::builtin(), word).is_some();
     if is_builtin(call.query.text("resource")) && is_builtin(break_on) {
         return Ok(None);
     }
@@ -54,21 +58,43 @@ pub(super) fn is_known(call: &RequestContext, viewer: &Viewer, kind: &Kind) -> b
         || viewer.sees(&Key::new(resource, namespace.unwrap_or_default(), ""))
 }
 
-pub fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+/// The kind that the query's `resource` named at a revision, in the version that kubectl chose then. A name that meant nothing then
+/// has its last meaning.
+pub(super) fn kind_at(
+    call: &RequestContext,
+    viewer: &Viewer,
+    revision: Option<u64>,
+) -> Result<Kind, StatusError> {
     let word = call.query.text("resource");
-    let kind = find(&call.catalog, word).ok_or_else(|| {
+    let mut catalog = call.catalog.clone();
+    if let Some(revision) = revision.filter(|_| !is_builtin(word)) {
+        let then = call.api.catalogs().try_at(revision)?;
+        if find(&then, word).is_some_and(|kind| is_known(call, viewer, kind)) {
+            catalog = then;
+        }
+    }
+
+    let kind = find(&catalog, word).ok_or_else(|| {
         let message = format!("no resource is or was called {word:?}");
         StatusError::new(404, "NotFound", message, serde_json::Value::Null)
     })?;
-    let served = kind.all_versions().find(Kind::is_served);
-    let version = served
-        .as_ref()
-        .filter(|_| !kind.is_served())
-        .unwrap_or(kind)
-        .version();
+    let names_version = word.split('.').nth(1) == Some(kind.version());
+    let preferred = catalog.preferred(kind).filter(|_| !names_version);
+    Ok(preferred.unwrap_or(kind).clone())
+}
+
+pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
+    let at = call.query.text("at");
+    let mut revision = None;
+    if !at.is_empty() && !is_builtin(call.query.text("resource")) {
+        let moment = Moment::named(call.replica(), at, call.deadline).await?;
+        revision = Some(moment.revision());
+    }
+
+    let kind = kind_at(call, viewer, revision)?;
     let answer = Resource {
         group: kind.group.clone(),
-        version: version.to_owned(),
+        version: kind.version().to_owned(),
         plural: kind.plural.clone(),
         kind: kind.kind.clone(),
         namespaced: kind.namespaced,

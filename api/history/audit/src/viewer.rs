@@ -84,9 +84,10 @@ impl Viewer {
         let sees_everything =
             is_administrator || decide_confirmed(api, user, &all).await.is_allowed();
         let route = call.info.path.trim_start_matches(protocol::routes::PREFIX);
-        // The first two leave the masking to the client, and a policy's message can quote a value.
-        let shows_values =
-            matches!(route, "history" | "why" | "plan") || call.query.flag("showSecrets");
+        // `history` leaves the masking to the client, as `why` does by default, and a policy's message can quote a value.
+        let shows_values = matches!(route, "history" | "plan")
+            || (route == "why" && !call.query.is_off("showSecrets"))
+            || call.query.flag("showSecrets");
         Self(Some(Arc::new(Caller {
             reader: shows_values.then(|| {
                 (

@@ -1,7 +1,7 @@
 //! Chooses the servers' own events that an answer shows beside an outage. They are context, and never candidates for its cause.
 
 use eventstore::{Envelope, Time};
-use protocol::{Diagnosis, Point, ServerEvent};
+use protocol::{Diagnosis, ServerEvent};
 
 /// How long before an outage an event is still shown.
 pub const BEFORE_MS: i64 = 10 * 60_000;
@@ -33,13 +33,8 @@ impl Outage {
 
     /// Adds those of `events` that are nearest to the outage's start.
     pub fn add_events(&self, diagnosis: &mut Diagnosis, events: &[Envelope]) {
-        let events = events.iter().filter_map(|event| {
-            let shown = ServerEvent {
-                at: Point::of(event),
-                text: event.server_event()?.to_owned(),
-            };
-            Some((event.time, shown))
-        });
+        let events = events.iter();
+        let events = events.filter_map(|event| Some((event.time, ServerEvent::of(event)?)));
         self.add_nearest(diagnosis, events.collect());
     }
 
@@ -59,7 +54,7 @@ impl Outage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protocol::HealthSpan;
+    use protocol::{HealthSpan, Point};
 
     /// One revision is written each minute.
     fn time(revision: u64) -> Time {

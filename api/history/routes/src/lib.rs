@@ -9,4 +9,4 @@ mod status;
 mod unsupported_agents;
 
 pub use routes::HistoryRoutes;
-pub use status::own_build;
+pub use status::{SettingsStatus, own_build};

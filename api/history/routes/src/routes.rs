@@ -1,6 +1,7 @@
 //! The routes under `/reckon/v1/`, which the `reckon` command calls: history, why, events, status, verify, holds, backup and restore.
 
-use crate::{retention, status};
+use crate::retention;
+use crate::status::{self, SettingsStatus};
 use apiserver::Routes;
 use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
@@ -26,8 +27,7 @@ pub struct HistoryRoutes {
     pub worlds: why::Worlds,
     /// Lists the certificates for the status.
     pub certificates: Box<dyn Fn() -> Vec<protocol::CertificateStatus> + Send + Sync>,
-    /// Where this server does not follow the cluster's settings, for the status.
-    pub settings_warnings: Box<dyn Fn() -> Vec<String> + Send + Sync>,
+    pub settings: Box<dyn Fn() -> SettingsStatus + Send + Sync>,
 }
 
 impl Routes for HistoryRoutes {
@@ -77,8 +77,8 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     match path {
         "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),
         "status" => {
-            let (certificates, warnings) = ((routes.certificates)(), (routes.settings_warnings)());
-            return status::serve(call, &routes.archiving, recovery, certificates, warnings);
+            let (certificates, settings) = ((routes.certificates)(), (routes.settings)());
+            return status::serve(call, &routes.archiving, recovery, certificates, settings);
         }
         "usage" => return retention::usage::serve(call).await,
         "verify" => return verify::serve(call).await,
@@ -112,6 +112,8 @@ async fn read(
         "history" => history::serve(call, viewer).await,
         "changes" => changes::serve(call, viewer).await,
         "objects" => audit::objects::serve(call, viewer),
+        "yaml" => audit::yaml::serve(call, viewer).await,
+        "node-requests" => audit::node_requests::serve(call, viewer).await,
         "events" => history::events(call, viewer).await,
         "why" => why::serve(call, viewer, worlds).await,
         "faults" => why::diagnose::faults(call, viewer, worlds).await,
@@ -122,7 +124,7 @@ async fn read(
         "diff" => compare::serve(call, viewer).await,
         "blame" => blame::serve(call, viewer).await,
         "replay" => replay::route::serve(call, viewer).await,
-        "resource" => resource::serve(call),
+        "resource" => resource::serve(call, viewer).await,
         _ => Err(StatusError::no_such_path()),
     }
 }

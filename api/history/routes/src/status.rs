@@ -19,13 +19,21 @@ use types::node_notices::PODS_SET_ASIDE;
 /// An archive that is behind by so much is late, though nothing has failed.
 const LATE_S: u64 = 30;
 
+/// What the status says about the cluster's settings.
+pub struct SettingsStatus {
+    /// Where this server does not follow them.
+    pub warnings: Vec<String>,
+    /// Those that differ between the servers.
+    pub differences: Vec<String>,
+}
+
 /// This server's own state, as it stands: it answers though no leader is known.
 pub(crate) fn serve(
     call: &RequestContext,
     archiving: &archive::SharedStatus,
     recovery: Option<&Recoverability>,
     certificates: Vec<CertificateStatus>,
-    settings_warnings: Vec<String>,
+    settings: SettingsStatus,
 ) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let (own, view) = (replica.status(), replica.view());
@@ -39,7 +47,7 @@ pub(crate) fn serve(
         error: archive.error,
     });
     let mut warnings = own.warnings;
-    warnings.extend(settings_warnings);
+    warnings.extend(settings.warnings);
     let fault = call.registry().secrets().fault(&view);
     warnings.extend(fault.map(|fault| format!("{} is not ready: {fault}", own.name)));
     warnings.extend(archive.as_ref().and_then(archive_warning));
@@ -81,6 +89,7 @@ pub(crate) fn serve(
         fenced: own.fenced,
         majority_lost: replica.is_majority_lost(),
         warnings,
+        differing_settings: settings.differences,
         members: members.collect(),
         resilience: resilience(replica),
         horizon: view.retention.horizon(),

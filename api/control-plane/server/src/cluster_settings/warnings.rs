@@ -2,6 +2,7 @@
 
 use super::InForce;
 use super::report;
+use history::SettingsStatus;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
@@ -18,6 +19,17 @@ impl InForce {
             .iter()
             .flat_map(|it| it.spec.differences(&state.given));
         differences.filter(|it| state.given.has(it)).collect()
+    }
+
+    pub fn status(&self) -> SettingsStatus {
+        SettingsStatus {
+            warnings: self.warnings(),
+            differences: self.differences(),
+        }
+    }
+
+    fn differences(&self) -> Vec<String> {
+        report::differences(&self.reports(), |_| true)
     }
 
     /// Each ends with its remedy, after a full stop.
@@ -44,7 +56,7 @@ impl InForce {
                 warnings.extend(overrides.map(|it| self.describe_override(it, &given, &stored)));
             }
             None => {
-                let differences = report::differences(&self.reports(), |_| true).into_iter();
+                let differences = self.differences().into_iter();
                 warnings.extend(
                     differences.map(|it| format!("{it}. Give each the same value, and restart it")),
                 );

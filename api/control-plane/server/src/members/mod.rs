@@ -16,7 +16,7 @@ pub(crate) mod write;
 use apiserver::Routes;
 use apiserver::filters::settings::require_master;
 use apiserver::request::RequestContext;
-use apiserver::response::{Reply, unavailable};
+use apiserver::response::{Reply, past_error, unavailable};
 use archive::recovery_key::Holders;
 use eventstore::{Intent, View};
 use futures::future::BoxFuture;
@@ -84,6 +84,10 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
         ("get", ["members"]) => {
             let mut list = list(call).await?;
             builds::add(call.replica(), &mut list.members).await;
+            if call.query.flag("events") {
+                let events = why::server_events::latest(call.replica().store());
+                list.events = events.map_err(past_error)?;
+            }
             Ok(Reply::json(200, &list))
         }
         ("create", ["members"]) => add(call, settings).await,
@@ -247,7 +251,7 @@ fn listed(replication_status: &ReplicationStatus, view: &View) -> MemberList {
     MemberList {
         leader,
         members: items,
-        warnings: Vec::new(),
+        ..MemberList::default()
     }
 }
 

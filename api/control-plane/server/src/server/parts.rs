@@ -306,7 +306,7 @@ fn member_routes(config: &Config, core: &Core) -> MemberRoutes {
 fn history_routes(core: &Core, worlds: why::Worlds, certificates: Certificates) -> HistoryRoutes {
     let in_force = core.in_force.clone();
     HistoryRoutes {
-        settings_warnings: Box::new(move || in_force.warnings()),
+        settings: Box::new(move || in_force.status()),
         certificates: Box::new(move || certificates.list()),
         worlds,
         recovery: core.recovery.clone(),

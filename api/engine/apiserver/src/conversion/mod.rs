@@ -42,7 +42,7 @@ pub async fn to_served(
 }
 
 /// Replaces an object's body.
-fn restamp(object: &mut Arc<Object>, value: &Value) -> Result<(), StatusError> {
+pub(crate) fn restamp(object: &mut Arc<Object>, value: &Value) -> Result<(), StatusError> {
     let body = Body::cut(value).map_err(|error| {
         StatusError::internal(&format!("failed to convert {}: {error}", object.key))
     })?;

@@ -52,6 +52,8 @@ pub const ROUTES: &[Route] = &[
     route("GET", "history", Namespaced("get", HISTORY)),
     route("GET", "changes", Namespaced("get", HISTORY)),
     route("GET", "objects", Namespaced("get", HISTORY)),
+    route("GET", "yaml", Namespaced("get", HISTORY)),
+    route("GET", "node-requests", Namespaced("get", HISTORY)),
     route("GET", "why", Namespaced("get", HISTORY)),
     route("GET", "faults", Namespaced("get", HISTORY)),
     route("GET", "health", Namespaced("get", HISTORY)),

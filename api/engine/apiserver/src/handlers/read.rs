@@ -9,7 +9,7 @@ mod page;
 
 pub(crate) use moment::of_path as moment_of_path;
 
-use super::secret_reads::SecretReads;
+use super::secret_reads::mask_or_record;
 use crate::conversion;
 use crate::filters::{past, removed_values};
 use crate::registry::read_at::Moment;
@@ -42,9 +42,7 @@ pub(crate) async fn get(
         let objects = std::slice::from_mut(&mut object);
         Box::pin(removed_values::filter(call, target, revision, objects)).await?;
     }
-    if let Some(reads) = SecretReads::of(call, target) {
-        reads.record([&object]);
-    }
+    mask_or_record(call, target, std::slice::from_mut(&mut object))?;
 
     Ok(Reply::object(
         accept,
@@ -130,9 +128,7 @@ pub(crate) async fn list(
         Box::pin(removed_values::filter(call, target, revision, objects)).await?;
     }
     call.registry().secrets().open_all(&mut page.objects)?;
-    if let Some(reads) = SecretReads::of(call, target) {
-        reads.record(&page.objects);
-    }
+    mask_or_record(call, target, &mut page.objects)?;
 
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});
     if let Some(last) = page.more_after {

@@ -1,14 +1,42 @@
-//! Tells the access history which Secrets a response of the Kubernetes API shows the values of.
+//! Tells the access history which Secrets a response of the Kubernetes API shows the values of, or masks them at the caller's request.
 
 use crate::access_log::{AccessLog, Sender};
+use crate::conversion::restamp;
 use crate::request::negotiate::Form;
 use crate::request::{RequestContext, Target};
+use crate::response::through;
 use eventstore::{Key, Object};
+use kinds::mask;
 use kinds::table::IncludeObject;
 use std::sync::Arc;
+use types::error::StatusError;
 
 /// `kubectl apply` keeps the values in this annotation, so the metadata alone shows them.
 const COPY: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// For the decrypted objects of a get or a list. `showSecrets=false` masks a table or metadata. A whole object is never masked, so that
+/// nobody applies a mask.
+pub(super) fn mask_or_record(
+    call: &RequestContext,
+    target: &Target,
+    objects: &mut [Arc<Object>],
+) -> Result<(), StatusError> {
+    let Some(reads) = SecretReads::of(call, target) else {
+        return Ok(());
+    };
+    if !call.query.is_off("showSecrets") || call.accept()?.form == Form::Whole {
+        reads.record(objects.iter());
+        return Ok(());
+    }
+
+    through(objects.len(), || {
+        objects.iter_mut().try_for_each(|secret| {
+            let mut value = secret.to_value();
+            mask::object(&target.kind, &mut value);
+            restamp(secret, &value)
+        })
+    })
+}
 
 pub(super) struct SecretReads {
     log: AccessLog,

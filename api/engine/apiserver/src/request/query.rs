@@ -45,6 +45,11 @@ impl Query {
             .is_some_and(|value| !matches!(value.to_ascii_lowercase().as_str(), "0" | "false"))
     }
 
+    /// Whether a boolean is given as false, as opposed to absent.
+    pub fn is_off(&self, name: &str) -> bool {
+        self.get(name).is_some() && !self.flag(name)
+    }
+
     pub fn integer(&self, name: &str) -> Result<Option<i64>, StatusError> {
         match self.get(name) {
             None | Some("") => Ok(None),

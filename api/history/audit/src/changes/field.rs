@@ -1,6 +1,7 @@
 //! The `field` filter: a path such as `spec.replicas`, `spec.containers[0].image` or `metadata.labels["app.kubernetes.io/name"]`.
 //!
 //! It reads every path that a diff prints. A list without an index, or with `[*]`, stands for all its items.
+//! A key that has dots is also found without its brackets, as in `data.app.properties`.
 
 use past::diff::Place;
 use protocol::FieldChange;
@@ -121,7 +122,7 @@ fn walk(
         );
     }
     match (step, before.is_array() || after.is_array()) {
-        (Step::Key(key), false) => walk(rest, &place.child(key), &before[key], &after[key], lines),
+        (Step::Key(key), false) => walk_key(key.clone(), rest, place, before, after, lines),
         (_, false) => {}
         (Step::Index(index), true) => walk(
             rest,
@@ -140,6 +141,29 @@ fn walk(
                 .items(before, after)
                 .for_each(|(item, old, new)| walk(steps, &item, old, new, lines));
         }
+    }
+}
+
+/// Follows `key`, and each longer key that it forms with the next steps.
+fn walk_key(
+    mut key: String,
+    mut rest: &[Step],
+    place: &Place,
+    before: &Value,
+    after: &Value,
+    lines: &mut Vec<FieldChange>,
+) {
+    loop {
+        let (old, new) = (&before[&key], &after[&key]);
+        if !old.is_null() || !new.is_null() {
+            walk(rest, &place.child(&key), old, new, lines);
+        }
+
+        let [Step::Key(next), later @ ..] = rest else {
+            return;
+        };
+        key = format!("{key}.{next}");
+        rest = later;
     }
 }
 

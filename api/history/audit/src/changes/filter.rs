@@ -16,6 +16,8 @@ pub struct Filter {
     pub namespace: Option<Text>,
     pub name: Option<Text>,
     pub user: Option<Text>,
+    /// Whatever no user did is folded, and the servers' events are left out.
+    pub by_users: bool,
     pub credential: Option<Text>,
     /// Empty if only accesses are searched.
     pub verbs: Vec<Verb>,
@@ -103,8 +105,10 @@ impl Filter {
     /// Whether the search finds a user's event that changed no API object, such as a hold or a new join token, or a server event.
     pub fn matches_without_object(&self, event: &Envelope) -> bool {
         let mut records = event.happened.changes().iter();
-        (matches!(event.actor, Actor::User { .. }) || event.server_event().is_some())
+        let is_server_event = !self.by_users && event.server_event().is_some();
+        (matches!(event.actor, Actor::User { .. }) || is_server_event)
             && self.resource.is_none()
+            && self.name.is_none()
             && self.namespace.is_none()
             && !self.needs_objects()
             && records.all(|record| record.key.hidden())
@@ -124,7 +128,7 @@ impl Filter {
         if origin == Origin::Routine {
             return (self.summarize && !self.unfold).then_some(Fold::Other);
         }
-        if self.unfold || origin == Origin::User {
+        if origin == Origin::User || (self.unfold && !self.by_users) {
             return None;
         }
         if origin == Origin::Report && verb != Verb::Delete {
@@ -134,6 +138,6 @@ impl Filter {
         let is_loss = verb == Verb::Delete
             && origin == Origin::Removal
             && kind.is_none_or(|kind| kind.nature == Nature::Desired);
-        (self.resource.is_none() && !is_loss).then_some(Fold::Other)
+        (self.by_users || (self.resource.is_none() && !is_loss)).then_some(Fold::Other)
     }
 }

@@ -103,11 +103,6 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
     let query = &call.query;
     let given = |name: &str| Some(query.text(name)).filter(|text| !text.is_empty());
     let kind = given("resource").map(|_| kind(call)).transpose()?;
-    if kind.is_none() && given("name").is_some() {
-        return Err(StatusError::bad_request(
-            "name needs a resource, as in resource=apps/deployments&namespace=default&name=web",
-        ));
-    }
     let namespace = match kind {
         Some(kind) if !kind.namespaced => Some(""),
         _ => given("namespace"),
@@ -151,6 +146,7 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         namespace: namespace.map(Into::into),
         name: given("name").map(Into::into),
         user: given("user").map(Into::into),
+        by_users: query.flag("byUsers"),
         credential: given("credential").map(parse_credential).transpose()?,
         verbs: changes,
         access,

@@ -3,14 +3,13 @@
 //! An event's cause is only the change that woke a controller, which may be an unrelated one. So where the intent tells what the controller
 //! acted on, such as an owner's deletion or a node's taint, that is the previous link.
 
-use super::{LINKS_MAX, eviction, link, links};
+use super::{LINKS_MAX, eviction, link, links, mask_secret};
 use apiserver::request::RequestContext;
 use audit::changes::deleter::Deleters;
 use audit::event_json::Restores;
 use audit::viewer::Viewer;
 use eventstore::{Event, EventKind, Key};
 use eventstore_disk::{ReadError, Store};
-use kinds::mask;
 use protocol::Chain;
 
 /// The causes of the last deletion that started up to revision `to`. None if it has been pruned.
@@ -37,12 +36,8 @@ pub(super) fn of(
             return Ok(Some(links(chain, false, true)));
         }
         let mut item = link(viewer, &Restores::default(), &event, revision, None);
-        if let Some(key) = &item.key
-            && let Some(kind) = call.catalog.by_resource(&key.resource)
-            && !call.query.flag("showSecrets")
-            && let Some(lines) = &mut item.diff
-        {
-            mask::diff(kind, lines);
+        if !call.query.flag("showSecrets") {
+            mask_secret(call, &mut item);
         }
         chain.push(item);
         next = match previous(store, &mut deleters, &event, revision) {

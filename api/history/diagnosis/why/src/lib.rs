@@ -15,7 +15,7 @@ mod log;
 mod managed;
 mod pod;
 pub mod records;
-mod server_events;
+pub mod server_events;
 mod state;
 mod worlds;
 
@@ -31,6 +31,7 @@ use audit::query::{before_horizon, named, number, unseen_revision};
 use audit::viewer::Viewer;
 use eventstore::{Envelope, Event, Folded, Key};
 use eventstore_disk::ReadError;
+use kinds::mask;
 use protocol::{Chain, Link};
 use replica::controllers::FaultKind;
 use types::error::StatusError;
@@ -184,7 +185,19 @@ fn chain(
         item.mutations = mutations::of(call.replica().store(), &event.envelope, item.key.as_ref())
             .map_err(past_error)?;
     }
+    if call.query.is_off("showSecrets") {
+        chain.iter_mut().for_each(|item| mask_secret(call, item));
+    }
     Ok(links(chain, ended, is_forbidden))
+}
+
+fn mask_secret(call: &RequestContext, link: &mut Link) {
+    if let Some(key) = &link.key
+        && let Some(kind) = call.catalog.by_resource(&key.resource)
+        && let Some(lines) = &mut link.diff
+    {
+        mask::diff(kind, lines);
+    }
 }
 
 /// `is_forbidden`: the last link has a cause that the caller does not see.

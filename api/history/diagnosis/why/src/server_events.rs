@@ -1,4 +1,4 @@
-//! Adds the servers' own events around an outage to a diagnosis, for a caller who may list the members.
+//! Reads the servers' own events, for a caller who may list the members: the latest ones, and those around an outage for its diagnosis.
 
 use apiserver::filters::authorization::decide_confirmed;
 use apiserver::filters::own_routes::own;
@@ -6,11 +6,23 @@ use apiserver::request::RequestContext;
 use diagnosis::server_events::Outage;
 use eventstore::{Envelope, server_events_key};
 use eventstore_disk::{ReadError, Store};
-use protocol::{Diagnosis, Unseen, UnseenReason};
+use protocol::{Diagnosis, ServerEvent, Unseen, UnseenReason};
 use seams::Order;
 
 /// Read on each side of the outage's start. It holds more events than an answer shows.
 const BATCH_BYTES: usize = 32 << 10;
+const MAX_LATEST: usize = 10;
+
+/// Newest first.
+pub fn latest(store: &Store) -> Result<Vec<ServerEvent>, ReadError> {
+    let (key, view) = (server_events_key(), store.view());
+    let retained = view.retention.horizon_of(&key.resource).max(1)..=view.revision;
+    let batch = store.scan_events(Some(&key), retained, Order::Descending, BATCH_BYTES)?;
+
+    let events = batch.events.iter();
+    let shown = events.filter_map(|it| ServerEvent::of(&it.envelope));
+    Ok(shown.take(MAX_LATEST).collect())
+}
 
 /// `at` is the revision that was diagnosed.
 pub(super) async fn add(call: &RequestContext, at: u64, diagnosis: &mut Diagnosis) {

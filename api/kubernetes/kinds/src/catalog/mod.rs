@@ -13,6 +13,7 @@ pub use definitions::Definitions;
 mod reference_tests;
 
 use crate::discovery::Discovery;
+use crate::discovery::order::version_key;
 use crate::kind::{Kind, Resource, ResourceError, VirtualKind, in_group, split_group};
 use crate::openapi::OpenApi;
 use crate::resources;
@@ -164,6 +165,12 @@ impl Catalog {
     pub fn by_resource(&self, resource: &str) -> Option<&Kind> {
         Some(&self.stored[self.position(split_group(resource))?.stored])
             .filter(|kind| kind.alias.is_none())
+    }
+
+    /// The served version of a resource that clients prefer. None if no version is served.
+    pub fn preferred(&self, kind: &Kind) -> Option<&Kind> {
+        let versions = &self.served[self.position((&kind.group, &kind.plural))?.served.clone()];
+        versions.iter().min_by_key(|it| version_key(it.version()))
     }
 
     /// The served kind of an object's `apiVersion` and `kind`.

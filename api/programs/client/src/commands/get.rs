@@ -2,7 +2,6 @@
 
 use super::live_restore::targets::words;
 use super::resource::{Target, escape, kind_or_object};
-use super::secret_mask;
 use crate::connection::Connection;
 use crate::{input, output};
 use anyhow::Result;
@@ -75,10 +74,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     for word in words(&args.objects)? {
         let word = kind_or_object(&client, word).await?;
         let is_list = !word.contains('/');
-        let mut target = Target::resolve(
+        let mut target = Target::resolve_at(
             &client,
             &(word + if is_list { "/*" } else { "" }),
             args.namespace.as_deref(),
+            args.at.is_some().then_some(at.as_str()),
         )
         .await?;
         let shows_namespace =
@@ -133,7 +133,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         metadata.shift_remove("managedFields");
     }
     if !args.show_secrets {
-        objects.iter_mut().for_each(secret_mask::mask_object);
+        objects.iter_mut().for_each(kinds::mask::any_object);
     }
     let answer = if objects.len() == 1 && !has_list {
         objects.remove(0)

@@ -5,6 +5,7 @@
 
 use anyhow::{Context, Result, bail};
 pub use encoding::uri::escape;
+use kinds::catalog::Catalog;
 use protocol::Resource;
 use serde_json::Value;
 
@@ -25,6 +26,16 @@ pub struct Target {
 impl Target {
     /// `word` is KIND/NAME. `namespace` counts for what is namespaced.
     pub async fn resolve(client: &Client, word: &str, namespace: Option<&str>) -> Result<Self> {
+        Self::resolve_at(client, word, namespace, None).await
+    }
+
+    /// Like `resolve`, with a custom kind as it was served at a revision or an RFC 3339 time.
+    pub async fn resolve_at(
+        client: &Client,
+        word: &str,
+        namespace: Option<&str>,
+        at: Option<&str>,
+    ) -> Result<Self> {
         let (qualified, own, name) = crate::input::object::split(word)?;
         if let Some((_, given)) = own.zip(namespace).filter(|(own, given)| own != given) {
             bail!("'{word}' is not in the namespace {given}");
@@ -42,6 +53,16 @@ impl Target {
             namespace: if is_namespaced { namespace } else { "" }.to_string(),
             name: name.to_string(),
         };
+        let target_of =
+            |it: Resource| target(it.group, it.version, &it.plural, &it.kind, it.namespaced);
+
+        if at.is_some()
+            && Catalog::builtin().by_word(qualified).is_none()
+            && let Some(found) = in_history(client, qualified, namespace, at).await?
+        {
+            return Ok(target_of(found));
+        }
+
         for (group, version, path) in groups(client).await? {
             if !qualifies(qualifier, &group, &version) {
                 continue;
@@ -59,19 +80,8 @@ impl Target {
             }
         }
         // A deleted definition's resource is not in discovery, nor is one that its group's preferred version lacks.
-        let path = format!(
-            "/reckon/v1/resource?resource={}&namespace={}",
-            escape(qualified),
-            escape(namespace)
-        );
-        if let Some(found) = client.read_optional::<Resource>(&path).await? {
-            return Ok(target(
-                found.group,
-                found.version,
-                &found.plural,
-                &found.kind,
-                found.namespaced,
-            ));
+        if let Some(found) = in_history(client, qualified, namespace, None).await? {
+            return Ok(target_of(found));
         }
         bail!(
             "the server does not have a resource type '{qualified}'; run 'kubectl api-resources' to list them"
@@ -145,6 +155,24 @@ pub async fn kind_or_object(client: &Client, word: String) -> Result<String> {
     } else {
         word
     })
+}
+
+/// What a word meant at a moment, or what it last meant.
+async fn in_history(
+    client: &Client,
+    word: &str,
+    namespace: &str,
+    at: Option<&str>,
+) -> Result<Option<Resource>> {
+    let mut path = format!(
+        "/reckon/v1/resource?resource={}&namespace={}",
+        escape(word),
+        escape(namespace)
+    );
+    if let Some(at) = at {
+        path += &format!("&at={}", escape(at));
+    }
+    Ok(client.read_optional(&path).await?)
 }
 
 /// (group, version, path of its resource list); the core group, then the others in the order in which the server names them.

@@ -73,7 +73,14 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
     ];
     let queries = match route {
         "history" => with(&OWN, ""),
-        "blame" => [with(&OWN, ""), with(&OWN, &format!("at={past}"))].concat(),
+        "blame" | "yaml" => [with(&OWN, ""), with(&OWN, &format!("at={past}"))].concat(),
+        "node-requests" => [
+            "name=simulated-1".to_owned(),
+            format!("name=simulated-1&at={past}"),
+        ]
+        .iter()
+        .flat_map(|it| with(&scopes[..2], it))
+        .collect(),
         "changes" => {
             let fields = [
                 "field=data",
@@ -138,7 +145,13 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
                 .map(|body| ("namespace=shop".to_owned(), body))
                 .into();
         }
-        "resource" => with(&["resource=zb", "resource=deploy"], "namespace=shop"),
+        "resource" => [
+            "namespace=shop".to_owned(),
+            format!("namespace=shop&at={past}"),
+        ]
+        .iter()
+        .flat_map(|it| with(&["resource=zb", "resource=deploy"], it))
+        .collect(),
         "revision" | "openapi.json" => vec![String::new()],
         "restore" => {
             let bodies = [

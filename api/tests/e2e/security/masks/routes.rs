@@ -85,7 +85,8 @@ fn requests(route: &str) -> Option<Vec<Request>> {
 
     Some(match route {
         "history" => of_each(""),
-        "blame" => of_each("at=FIRST"),
+        "blame" | "yaml" => of_each("at=FIRST"),
+        "node-requests" => vec![get("name=none&at=FIRST")],
         "why" => ["state=true&diagnose=true", "state=true&diagnose=true&at=SECOND"]
             .into_iter()
             .flat_map(of_each)
@@ -104,6 +105,7 @@ fn requests(route: &str) -> Option<Vec<Request>> {
         "diff" => vec![
             get("from=START&to=FIRST&observed=true&managedFields=true"),
             get("from=FIRST&observed=true"),
+            get("from=FIRST&form=yaml"),
         ],
         "faults" => vec![get(""), get("at=SECOND"), get("affectedBy=MAP_CHANGE")],
         "objects" => vec![get("text=app")],

@@ -90,6 +90,12 @@ async fn a_lost_leader_is_in_history_and_beside_an_outage() {
     grant(new, "operator", "members").await;
     grant(new, "tenant", "pods").await;
     let all = [earlier.as_slice(), expected.as_slice()].concat();
+    let list = get_as(new, ("operator", "team"), "/reckon/v1/members?events=true").await;
+    let latest = items(&list["events"]).iter().rev();
+    assert_eq!(Vec::from_iter(latest.map(|it| text(&it["text"]))), all);
+    let (_, page) = new.get(&format!("{SEARCH}&byUsers=true")).await;
+    assert!(server_rows(&page).is_empty(), "{page}");
+
     for (who, expected) in [
         (("admin", "system:masters"), all.as_slice()),
         (("operator", "team"), all.as_slice()),

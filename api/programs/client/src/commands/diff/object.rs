@@ -20,7 +20,8 @@ struct Side {
 
 pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) -> Result<()> {
     let target = Target::resolve(client, object, args.namespace.as_deref()).await?;
-    let [mut from, mut to] = read_both(client, &target, moments).await?;
+    let namespace = args.namespace.as_deref();
+    let [mut from, mut to] = read_both(client, object, namespace, &target, moments).await?;
     for object in from.iter_mut().chain(&mut to) {
         if let Some(metadata) = object["metadata"].as_object_mut()
             && !args.show_managed_fields
@@ -62,11 +63,17 @@ pub async fn run(client: &Client, args: &Args, object: &str, moments: &Moments) 
 
 async fn read_both(
     client: &Client,
+    object: &str,
+    namespace: Option<&str>,
     target: &Target,
     moments: &Moments,
 ) -> Result<[Option<Value>; 2]> {
     let read_at = async |at: Option<&str>| {
-        let side = read(client, target, at).await;
+        // A custom kind may have had other versions then.
+        let side = match Target::resolve_at(client, object, namespace, at).await {
+            Ok(then) => read(client, &then, at).await,
+            Err(error) => Err(error),
+        };
         side.with_context(|| format!("failed to read {target} at {}", at.unwrap_or("now")))
     };
     let from = read_at(Some(&moments.from)).await?;

@@ -86,6 +86,11 @@ async fn each_scope_lists_the_net_changes() {
             "created e, created lease, created shop".to_owned(),
         ),
         ("resource=leases", "created lease".to_owned()),
+        ("name=e&form=none", "created e".to_owned()),
+        (
+            "resource=cm&name=e&allNamespaces=true",
+            "created e".to_owned(),
+        ),
     ] {
         for limit in [1, 100] {
             let query = format!("{range}&{scope}&limit={limit}");
@@ -116,6 +121,7 @@ async fn each_scope_lists_the_net_changes() {
         ("", 400, "from is required"),
         ("from=soon", 400, "not a revision"),
         ("from=1&resource=widgets", 400, "unknown resource"),
+        ("from=1&form=xml", 400, "form must be"),
         ("from=1&continue=x", 400, "invalid continue token"),
         ("from=1&namespace=typo", 404, "not found at either moment"),
     ] {

@@ -3,5 +3,7 @@
 mod blame;
 mod changes;
 mod compare;
+mod node_requests;
 mod object_history;
+mod objects;
 mod verify;

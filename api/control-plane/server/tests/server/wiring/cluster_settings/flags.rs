@@ -56,6 +56,9 @@ async fn only_what_every_voter_gives_is_recorded_and_each_difference_is_named() 
     edit(&servers[0], json!({"nodeGrace": "9s"}))
         .await
         .expect(422, "on every voter (server-1, server-2, server-3)");
+    let (_, status) = servers[0].get("/reckon/v1/status").await;
+    let difference = "--node-grace differs between the servers (8s on server-1, 8s on server-2, 40s on server-3)";
+    assert_eq!(status["differingSettings"], json!([difference]));
 
     let edited = edit(&servers[0], json!({"nodeGrace": "8s"}))
         .await
