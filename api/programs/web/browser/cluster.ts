@@ -2,7 +2,7 @@
 
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -66,17 +66,34 @@ export class Cluster {
     return execFileSync(RECKON, args, { env: { ...process.env, KUBECONFIG: this.kubeconfig }, encoding: "utf8", stdio: "pipe" });
   }
 
-  /** Runs a shell script in a pod, and waits until that is ready. The cluster must have an agent. */
-  runScript(name: string, script: string, ...args: string[]) {
+  /** The spec of a pod that runs a shell script. The cluster must have an agent. */
+  scriptSpec(script: string, ...args: string[]) {
     this.reckon("demo-image", "shell:1", "--to", join(this.folder, "data/images"));
     const command = ["sh", "-c", script, ...args];
     const containers = [{ name: "shell", image: "reckon.local/shell:1", imagePullPolicy: "Never", command }];
-    this.apply([{ apiVersion: "v1", kind: "Pod", metadata: { name }, spec: { terminationGracePeriodSeconds: 0, containers } }]);
+    return { terminationGracePeriodSeconds: 0, containers };
+  }
+
+  /** Runs such a pod, and waits until it is ready. */
+  runScript(name: string, script: string, ...args: string[]) {
+    this.apply([{ apiVersion: "v1", kind: "Pod", metadata: { name }, spec: this.scriptSpec(script, ...args) }]);
     this.kubectl(`wait pod/${name} --for condition=Ready --timeout 90s`);
   }
 
   revision(): number {
     return JSON.parse(this.kubectl("get --raw /reckon/v1/revision")).revision;
+  }
+
+  /** Sends a signal to a process of `reckon up`, such as `server-1`. */
+  signal(member: string, signal: NodeJS.Signals) {
+    process.kill(Number(readFileSync(join(this.folder, `data/${member}.pid`), "utf8")), signal);
+  }
+
+  /** Starts one more server, as a learner with flags of its own. */
+  async addServer(name: string, address: string, flags: string[]) {
+    const { token } = JSON.parse(this.reckon("member", "add", name, address, "-o", "json"));
+    const own = ["--name", name, "--data-dir", join(this.folder, name), "--listen", address];
+    await this.spawn(["server", ...own, "--join", this.server, "--token", token, ...flags], /./);
   }
 
   /** Starts a mirror of this cluster, on its default port. */

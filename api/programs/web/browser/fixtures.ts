@@ -49,6 +49,17 @@ export const test = base.extend<object, { upFlags: string; issuer: Issuer; clust
 /** For a test that runs containers. */
 export const withAgent = test.extend<object>({ upFlags: ["--servers 1 --agents 1", { scope: "worker" }] });
 
+/** The value of a parameter in the page's URL. */
+export const parameter = (page: Page, name: string) => new URL(page.url()).searchParams.get(name);
+
+export const field = (page: Page, label: string) =>
+  page.locator("label", { has: page.getByText(label, { exact: true }) }).locator("input");
+
+export async function search(page: Page, text: string) {
+  await page.getByRole("searchbox").fill(text);
+  await page.getByRole("searchbox").press("Enter");
+}
+
 export async function openView(page: Page, name: string) {
   await page.getByRole("navigation", { name: "Views" }).getByRole("link", { name }).click();
 }
@@ -58,7 +69,7 @@ export async function openTab(page: Page, name: string) {
 }
 
 export async function enter(page: Page, label: string, text: string) {
-  const input = page.locator("label", { has: page.getByText(label, { exact: true }) }).locator("input");
+  const input = field(page, label);
   await input.fill(text);
   await input.press("Enter");
 }

@@ -2,8 +2,8 @@
 
 import { expect } from "@playwright/test";
 import { as } from "./cluster";
-import { confirm, enter, openTab, openView, test } from "./fixtures";
-import { badRollout, configMap, deployment, namespace } from "./objects";
+import { confirm, enter, openTab, openView, parameter, test } from "./fixtures";
+import { badRollout, configMap, deployment, namespace, secret } from "./objects";
 
 test("a bad rollout is found, explained, restored, and the restore undone", async ({ page, cluster }) => {
   const image = () => cluster.kubectl("-n shop get deployment web -o jsonpath={.spec.template.spec.containers[0].image}");
@@ -99,18 +99,15 @@ test("a pod's node and its causes are explained", async ({ page, cluster }) => {
 });
 
 test("a namespace is searched and restored, and no view shows a Secret's values", async ({ page, cluster }) => {
-  const secret = (password: string) => {
-    return { apiVersion: "v1", kind: "Secret", metadata: { namespace: "vault", name: "db" }, stringData: { password } };
-  };
   const values = new RegExp(["hunter2", "swordfish"].flatMap((text) => [text, btoa(text)]).join("|"));
   const main = page.getByRole("main");
   const expectMasked = async () => {
     await expect(main).toContainText("***");
     await expect(main).not.toContainText(values);
   };
-  cluster.apply([namespace("vault"), secret("hunter2"), configMap("vault", "prices", { tea: "3" })]);
+  cluster.apply([namespace("vault"), secret("vault", "db", { password: "hunter2" }), configMap("vault", "prices", { tea: "3" })]);
   const before = cluster.revision();
-  cluster.apply([secret("swordfish")], "bob");
+  cluster.apply([secret("vault", "db", { password: "swordfish" })], "bob");
   cluster.kubectl(`-n vault ${as("bob")} delete configmap prices`);
   const { url } = await cluster.console();
   await page.goto(url("object?resource=secrets&namespace=vault&name=db&tab=yaml&ns=vault"));
@@ -143,10 +140,7 @@ test("the timeline marks restarts, filters, and zooms by keyboard and by mouse",
   const restart = JSON.stringify([{ op: "replace", path: "/status/containerStatuses/0/restartCount", value: 1 }]);
   cluster.kubectl(`-n zoom patch ${cluster.kubectl("-n zoom get pods -o name")} --subresource status --type json -p ${restart}`);
   await page.goto((await cluster.console()).url("timeline?ns=zoom&span=60000"));
-  const [timeline, parameter] = [
-    page.getByRole("region", { name: "Timeline" }),
-    (name: string) => new URL(page.url()).searchParams.get(name),
-  ];
+  const timeline = page.getByRole("region", { name: "Timeline" });
   await timeline.getByRole("button", { name: /^restart/ }).press("Enter");
   await expect(page.getByRole("complementary", { name: "Change" })).toContainText("restartCount");
   await enter(page, "Labels", "app=db");
@@ -155,17 +149,17 @@ test("the timeline marks restarts, filters, and zooms by keyboard and by mouse",
   await expect(timeline.getByRole("link")).toHaveText([/^simulated-/]);
 
   await page.getByRole("button", { name: "Zoom out" }).press("Enter");
-  expect(parameter("span")).toBe("180000");
+  expect(parameter(page, "span")).toBe("180000");
   await timeline.hover();
   await page.keyboard.down("Control");
   await page.mouse.wheel(0, -100);
   await page.keyboard.up("Control");
-  await expect.poll(() => Number(parameter("span"))).toBeLessThan(180_000);
-  expect(parameter("end")).not.toBeNull();
+  await expect.poll(() => Number(parameter(page, "span"))).toBeLessThan(180_000);
+  expect(parameter(page, "end")).not.toBeNull();
   await page.getByRole("button", { name: "Live" }).click();
-  expect(parameter("end")).toBeNull();
+  expect(parameter(page, "end")).toBeNull();
   await timeline.dragTo(timeline, { sourcePosition: { x: 400, y: 15 }, targetPosition: { x: 600, y: 15 } });
-  await expect.poll(() => Date.now() - Date.parse(parameter("end") ?? "")).toBeGreaterThan(10_000);
+  await expect.poll(() => Date.now() - Date.parse(parameter(page, "end") ?? "")).toBeGreaterThan(10_000);
 
   await page.getByRole("button", { name: "Previous act" }).click();
   await expect(page).toHaveURL(/at=\d+/);

@@ -26,6 +26,17 @@ export function badRollout(container: string) {
   return JSON.stringify({ spec: { template: { spec: { containers } } } });
 }
 
+export function secret(namespace: string, name: string, stringData: Record<string, string>) {
+  return { apiVersion: "v1", kind: "Secret", metadata: { namespace, name }, stringData };
+}
+
+/** A Deployment whose pods stay pending, and so cost little. */
+export function unscheduled(namespace: string, name: string, replicas: number) {
+  const workload = deployment(namespace, name, replicas);
+  Object.assign(workload.spec.template.spec, { schedulerName: "none" });
+  return workload;
+}
+
 /** A custom kind with a column of its own. */
 export const BERTHS = {
   apiVersion: "apiextensions.k8s.io/v1",

@@ -129,3 +129,37 @@ withAgent("a deleted pod shows its last exit and its log", async ({ page, cluste
   await page.getByLabel("Before the last restart").check();
   await expect(page.getByRole("region", { name: "Log" })).toContainText("first run");
 });
+
+withAgent("the timeline marks a container's crash and its restart, which lead to its logs", async ({ page, cluster }) => {
+  const script = "if mkdir /dev/shm/ran; then echo about to crash; sleep 4; exit 7; fi; echo second run; sleep 999";
+  const workload = deployment("default", "crasher", 1);
+  Object.assign(workload.spec.template, { spec: cluster.scriptSpec(script) });
+  await page.goto((await cluster.console()).url("timeline?ns=default&find=crasher&span=60000"));
+  cluster.apply([workload]);
+  await expect.poll(() => cluster.kubectl("get pods -l app=crasher"), { timeout: 60_000 }).toMatch(/1\/1 +Running +1/);
+
+  // Marks that are close share a button, so the range narrows to the time from the crash to the restart.
+  const search = "/reckon/v1/changes?namespace=default&resource=pods&labelSelector=app=crasher&field=status.containerStatuses";
+  const changes: { time: string; diff: unknown }[] = JSON.parse(cluster.kubectl(`get --raw ${search}&order=oldest`)).items;
+  const timeOf = (text: RegExp) => Date.parse(changes.find(({ diff }) => text.test(JSON.stringify(diff)))?.time ?? "");
+  const [crashed, restarted] = [timeOf(/"exitCode":7/), timeOf(/restartCount"[^}]*"to":1/)];
+  const lane = page.getByRole("listitem", { name: "Deployment crasher" });
+  await expect(lane.getByRole("button", { name: /^failure by .*: Error/ })).toBeVisible();
+  const span = 3 * (restarted - crashed);
+  await page.goto(page.url().replace(/span=\d+/, `span=${span}&end=${new Date(restarted + span / 3).toISOString()}`));
+
+  const panel = page.getByRole("complementary", { name: "Change" });
+  await lane.getByRole("button", { name: /^failure by .*: Error/ }).click();
+  await expect(panel).toContainText(/exitCode"?: 7/);
+  await lane.getByRole("button", { name: /^restart by .*: A container restarted/ }).click();
+  await expect(panel).toContainText("restartCount");
+
+  await panel.getByRole("link", { name: "pods/crasher-" }).click();
+  await openTab(page, "Logs");
+  const log = page.getByRole("region", { name: "Log" });
+  await expect(log).toContainText("second run");
+  await expect(page.getByText("Following the log.")).toBeVisible();
+  await page.getByLabel("Before the last restart").check();
+  await expect(log).toContainText("about to crash");
+  await expect(log).not.toContainText("second run");
+});

@@ -1,7 +1,7 @@
 // The search by name finds what exists and what was deleted, within the user's rights.
 
 import { expect } from "@playwright/test";
-import { test } from "./fixtures";
+import { search, test } from "./fixtures";
 import { configMap, deployment, namespace } from "./objects";
 
 test("a search finds existing and deleted objects of any kind", async ({ page, cluster }) => {
@@ -10,18 +10,15 @@ test("a search finds existing and deleted objects of any kind", async ({ page, c
   cluster.kubectl("-n near delete configmap old-ledger");
   cluster.kubectl("-n far delete configmap ledger-key");
   cluster.kubectl("-n near create rolebinding eve --clusterrole view --user eve");
-  const search = async (url: string) => {
-    await page.goto(url);
-    await page.getByRole("searchbox").fill("Ledger");
-    await page.getByRole("searchbox").press("Enter");
-  };
   const table = page.getByRole("table", { name: "Objects" });
 
-  await search((await cluster.console("eve")).url("overview?ns=near"));
+  await page.goto((await cluster.console("eve")).url("overview?ns=near"));
+  await search(page, "Ledger");
   await expect(table.getByRole("row", { name: "old-ledger" })).toContainText("deleted");
   await expect(table).not.toContainText("ledger-key");
 
-  await search((await cluster.console()).url("overview?span=60000"));
+  await page.goto((await cluster.console()).url("overview?span=60000"));
+  await search(page, "Ledger");
   await expect(table.getByRole("row", { name: "deployments/ledger" })).toContainText("exists");
   await expect(table.getByRole("row", { name: "ledger-key" })).toContainText("deleted");
   await table.getByRole("link", { name: "configmaps/old-ledger" }).click();

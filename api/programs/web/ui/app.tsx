@@ -6,15 +6,16 @@ import { ApiError, codeOf, json, TABLE } from "./api/client";
 import { dismissGaps, useGaps } from "./api/gaps";
 import type { Table } from "./api/kubernetes";
 import { queryClient, useGet } from "./api/queries";
-import { session, setToken, useToken } from "./api/session";
+import { session, signOut, useToken } from "./api/session";
 import { TextField } from "./components/fields";
 import { Link } from "./components/link";
+import { LongName } from "./components/long-name";
 import { Slider } from "./components/slider";
 import { ErrorBoundary, Failure, Notice } from "./components/states";
 import { visible } from "./format";
 import { useLive, usePolling } from "./state/live";
 import { setParams, useParams, useView } from "./state/location";
-import { applyTheme, savedTheme, THEMES } from "./state/theme";
+import { applyTheme, nextTheme, savedTheme } from "./state/theme";
 import { Causes } from "./views/causes";
 import { Diff } from "./views/diff";
 import { History } from "./views/history";
@@ -103,15 +104,17 @@ function Console({ user, canSignOut }: { user: string; canSignOut: boolean }) {
         </nav>
         <SearchField />
         <NamespaceField />
-        <ThemeSelect />
-        <span className="actor person" title={`Signed in as ${visible(user)}`}>
-          {visible(user)}
-        </span>
-        {canSignOut && (
-          <button type="button" onClick={() => setToken(null)}>
-            Sign out
-          </button>
-        )}
+        <div className="account">
+          <ThemeButton />
+          <span className="actor person" title={`Signed in as ${visible(user)}`}>
+            <LongName text={user} />
+          </span>
+          {canSignOut && (
+            <button type="button" onClick={signOut}>
+              Sign out
+            </button>
+          )}
+        </div>
       </header>
       <Slider />
       <Connection />
@@ -130,7 +133,8 @@ function NamespaceField() {
   const names = data?.rows?.map(({ cells }) => String(cells[0])) ?? [];
   // A link to a diff or a restore may name an object's own namespace, which this field then replaces.
   const clears = useView() === "object" ? [] : ["namespace"];
-  return <TextField label="Namespace" name="ns" placeholder="All namespaces" suggestions={names} clears={clears} />;
+  const read = (text: string) => ({ ns: text.replace(/^(ns|namespaces?)[/ ]/i, "") });
+  return <TextField label="Namespace" name="ns" placeholder="All namespaces" suggestions={names} read={read} clears={clears} />;
 }
 
 function ClusterName() {
@@ -138,25 +142,17 @@ function ClusterName() {
   return (
     cluster && (
       <span className="badge plain" title="Cluster">
-        {visible(cluster)}
+        <LongName text={cluster} title={`Cluster ${visible(cluster)}`} />
       </span>
     )
   );
 }
 
-function ThemeSelect() {
+function ThemeButton() {
   const [theme, setTheme] = useState(savedTheme);
   useEffect(() => applyTheme(theme), [theme]);
-  return (
-    <label className="field">
-      <span>Theme</span>
-      <select value={theme} onChange={({ target }) => setTheme(target.value)}>
-        {THEMES.map((name) => (
-          <option key={name} value={name}>{`Theme: ${name}`}</option>
-        ))}
-      </select>
-    </label>
-  );
+  const label = `Theme: ${theme}. Change to ${nextTheme(theme)}`;
+  return <button type="button" className="theme" title={label} aria-label={label} onClick={() => setTheme(nextTheme(theme))} />;
 }
 
 function Connection() {

@@ -46,7 +46,7 @@ const BINARY = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 /** A Kubernetes quantity as a number of cores, bytes or pods; 0 if it is absent. */
 export function quantity(text = "0"): number {
-  const [, digits, suffix = ""] = /^([\d.]+(?:[eE][+-]?\d+)?)(\w*)$/.exec(text) ?? [];
+  const [, digits, suffix = ""] = /^(-?[\d.]+(?:[eE][+-]?\d+)?)(\w*)$/.exec(text) ?? [];
   const factor = BINARY.includes(suffix) ? 1024 ** BINARY.indexOf(suffix) : 1000 ** (DECIMAL.indexOf(suffix) - 3);
   return Number(digits ?? 0) * factor;
 }
@@ -63,6 +63,9 @@ export function visible(text: string): string {
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
   return text.replace(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, escaped);
 }
+
+/** A field's value: a string as it is, and anything else as JSON. */
+export const valueText = (value: unknown) => visible(typeof value === "string" ? value : (JSON.stringify(value, null, 2) ?? ""));
 
 const VALUE_CHARS_MAX = 120;
 

@@ -1,29 +1,17 @@
 // The server's verdict on what is unhealthy at the slider's moment, which `why` and `plan` share.
 
-import { useQuery } from "@tanstack/react-query";
 import { useMemo } from "react";
-import { SECOND } from "../format";
 import { useParams } from "../state/location";
-import { json, withQuery } from "./client";
 import { type Health, stateBadge } from "./health";
-import { caching } from "./queries";
+import { keyId } from "./kinds";
+import { useGet } from "./queries";
 import type { Faults, Key } from "./types";
 
 /** It takes a core of the server, so it does not follow each revision. */
-const REFRESH_MS = 10 * SECOND;
-
 export function useFaults(namespace?: string) {
   const { at } = useParams();
-  const url = withQuery("/reckon/v1/faults", { namespace, at });
-  return useQuery({
-    queryKey: [url],
-    queryFn: ({ signal }) => json<Faults>(url, { signal }),
-    ...caching(false),
-    ...(!at && { staleTime: 0, refetchInterval: REFRESH_MS }),
-  });
+  return useGet<Faults>("/reckon/v1/faults", { namespace, at }, !at, { isCostly: true });
 }
-
-const idOf = (key: Key) => `${key.resource}/${key.namespace}/${key.name}`;
 
 /** Gives a badge, which only words an object's status, the server's verdict on that object. */
 export function useJudge(namespace?: string) {
@@ -33,9 +21,9 @@ export function useJudge(namespace?: string) {
       { key, state: diagnosis.state },
       ...[...(diagnosis.path ?? []), ...affected].filter((it) => it.symptom),
     ]);
-    const states = new Map(steps?.map(({ key, state }) => [idOf(key), state]));
+    const states = new Map(steps?.map(({ key, state }) => [keyId(key), state]));
     return <T extends Health | undefined>(key: Key, own: T): Health | T => {
-      const state = states.get(idOf(key));
+      const state = states.get(keyId(key));
       if (!state || state === "asAsked") return own;
       const { text, tone } = stateBadge(state);
       if (!own) return { text, tone };

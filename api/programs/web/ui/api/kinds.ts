@@ -1,12 +1,12 @@
-// The kinds that the cluster serves, their paths, and the masking of Secrets.
+// The kinds that the cluster serves, their paths, and the keys of their objects.
 
 import { useQuery } from "@tanstack/react-query";
 import { useParams } from "../state/location";
 import { ApiError, json, pathAt, segment } from "./client";
 import type { KubeObject, Owner } from "./kubernetes";
 import { readObject } from "./objects";
-import { caching, firstChange } from "./queries";
-import type { FieldChange, Key, Resource } from "./types";
+import { caching, cachingCostly, firstChange, useGet } from "./queries";
+import type { Key, Resource } from "./types";
 
 export type Kind = Resource;
 
@@ -56,6 +56,14 @@ export function keyOf(kind: Kind, { metadata }: Pick<KubeObject, "metadata">): K
 /** `deployments/web` */
 export const keyText = (key: Key) => `${key.resource.split("/").at(-1)}/${key.name}`;
 
+/** `apps/deployments/shop/web`, or `nodes//node-1` */
+export const keyId = (key: Key) => `${key.resource}/${key.namespace}/${key.name}`;
+
+export function parseKeyId(id: string): Key | undefined {
+  const [, resource, namespace = "", name = ""] = /^(.+)\/([^/]*)\/([^/]+)$/.exec(id) ?? [];
+  return resource ? { resource, namespace, name } : undefined;
+}
+
 export function controllerOf(object?: KubeObject): Owner | undefined {
   return object?.metadata.ownerReferences?.find((owner) => owner.controller);
 }
@@ -76,7 +84,13 @@ export function useKinds(at = "") {
     }
     return [...kinds.values()];
   };
-  return useQuery({ queryKey: ["kinds", at], queryFn, ...caching(false), staleTime: 0 });
+  return useQuery({ queryKey: ["kinds", at], queryFn, ...cachingCostly(!at) });
+}
+
+/** The kind that a word such as `deploy` named at the slider's moment. It asks nothing without a word. */
+export function useKind(word?: string, namespace?: string) {
+  const { at } = useParams();
+  return useGet<Kind>("/reckon/v1/resource", { resource: word, namespace, at }, !at, { enabled: !!word, isCostly: true });
 }
 
 /** An object at the slider's moment. A Secret is read from history, where the server masks its values. */
@@ -88,13 +102,5 @@ export function useObject(kind: Kind, key: Key) {
     if (last?.object && last.change !== "deleted") return last.object;
     throw new ApiError(404, `the retained history has no version of secrets "${key.name}" at this moment`);
   };
-  return useQuery({ queryKey: ["object", key, at], queryFn, ...caching(!at) });
-}
-
-/** For the restore route, which does not mask. Only a Secret's labels and type are shown. */
-export function masked(key: Key, diff: FieldChange[]): FieldChange[] {
-  if (key.resource !== "secrets") return diff;
-  const mask = (value: unknown) => (value === undefined || value === null ? value : "***");
-  const isPublic = (path: string) => path === "type" || path.startsWith("metadata.labels");
-  return diff.map((line) => (isPublic(line.path) ? line : { path: line.path, from: mask(line.from), to: mask(line.to) }));
+  return useQuery({ queryKey: ["object", key, kind.version, at], queryFn, ...caching(!at) });
 }

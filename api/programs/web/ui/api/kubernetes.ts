@@ -110,6 +110,6 @@ export interface List {
 
 export interface Table {
   columnDefinitions: { name: string; priority: number; description: string }[];
-  rows: { cells: unknown[]; object?: { metadata: Metadata } }[] | null;
+  rows: { cells: unknown[]; conditions?: Condition[]; object?: { metadata: Metadata } }[] | null;
   metadata: { continue?: string };
 }

@@ -1,7 +1,7 @@
 // Cached reads. A read of the past never changes; one of the present is marked `live`, and repeated when the revision grows.
 
 import { keepPreviousData, QueryClient, useQuery } from "@tanstack/react-query";
-import { MINUTE } from "../format";
+import { MINUTE, SECOND } from "../format";
 import { useParams } from "../state/location";
 import { codeOf, json, pathAt, type Query, withQuery } from "./client";
 import { readList } from "./objects";
@@ -9,6 +9,10 @@ import type { Change, ChangePage } from "./types";
 
 /** Pages that one search reads before it asks the user. A page covers about 20,000 events. */
 const PAGES_MAX = 100;
+const COSTLY_REFRESH_MS = 10 * SECOND;
+
+/** Without it, `why` and the tables of the Kubernetes API have the values of Secrets. */
+export const MASKED = { showSecrets: "false" };
 
 export const queryClient = new QueryClient({
   defaultOptions: {
@@ -29,21 +33,31 @@ export const caching = (live: boolean) => ({
   placeholderData: keepPreviousData,
 });
 
+/** For a read that is too costly to repeat at each revision. An answer about the present is not kept once its view has closed. */
+export const cachingCostly = (live: boolean) => ({
+  ...caching(false),
+  ...(live && {
+    staleTime: 0,
+    gcTime: 0,
+    // A refused request is not repeated, because each goes to the audit log.
+    refetchInterval: ({ state }: { state: { error: Error | null } }) => codeOf(state.error) !== 403 && COSTLY_REFRESH_MS,
+  }),
+});
+
 interface Options {
   accept?: string;
   enabled?: boolean;
-  /** A read of the present that is too costly to repeat at each revision. It is repeated when its view opens. */
-  isFresh?: boolean;
+  /** See `cachingCostly`. */
+  isCostly?: boolean;
 }
 
-export function useGet<T>(path: string, query: Query, live: boolean, { accept, enabled, isFresh }: Options = {}) {
+export function useGet<T>(path: string, query: Query, live: boolean, { accept, enabled, isCostly }: Options = {}) {
   const url = withQuery(path, query);
   return useQuery<T>({
     queryKey: [url, accept],
     queryFn: ({ signal }) => json<T>(url, { signal, accept }),
     enabled,
-    ...caching(live),
-    ...(isFresh && { staleTime: 0 }),
+    ...(isCostly ? cachingCostly(live) : caching(live)),
   });
 }
 
@@ -60,8 +74,15 @@ export function useListAt(path: string, query: Query = {}) {
   return useQuery({ queryKey: [url], queryFn: ({ signal }) => readList(url, signal), ...caching(!at) });
 }
 
-export const changePage = (query: Query, signal?: AbortSignal): Promise<ChangePage> =>
-  json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal });
+export async function changePage(query: Query, signal?: AbortSignal): Promise<ChangePage> {
+  try {
+    return await json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal });
+  } catch (error) {
+    // A server of release 0.6 refuses this parameter.
+    if (query.byUsers && codeOf(error) === 400) return changePage({ ...query, byUsers: false }, signal);
+    throw error;
+  }
+}
 
 /** Reads pages until it has `limit` changes, because a page may be empty and still have a token. */
 export async function searchChanges(query: Query, limit: number, signal?: AbortSignal): Promise<ChangePage> {

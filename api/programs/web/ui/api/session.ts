@@ -12,6 +12,8 @@ interface Settings {
 }
 
 const TOKEN = "reckon.token";
+/** In the storage that all tabs share, it changes with each sign-out. A tab keeps its value of the time of the sign-in. */
+const SIGN_OUT = "reckon.signOut";
 const listeners = new Set<() => void>();
 
 export const session: { settings: Settings; error: string } = { settings: { proxy: false }, error: "" };
@@ -19,17 +21,35 @@ export const session: { settings: Settings; error: string } = { settings: { prox
 /** A proxy's key ends with its process, and all tabs share it. A user's token stays in its tab. */
 const storage = () => (session.settings.proxy ? localStorage : sessionStorage);
 
-export const token = () => storage().getItem(TOKEN);
+export function token(): string | null {
+  // A duplicated tab has a copy of the token, and may have been asleep during the sign-out.
+  if (sessionStorage.getItem(SIGN_OUT) !== localStorage.getItem(SIGN_OUT)) sessionStorage.removeItem(TOKEN);
+  return storage().getItem(TOKEN);
+}
 
 export function setToken(value: string | null) {
+  const lastSignOut = localStorage.getItem(SIGN_OUT);
+  if (lastSignOut === null) sessionStorage.removeItem(SIGN_OUT);
+  else sessionStorage.setItem(SIGN_OUT, lastSignOut);
+
   if (value === null) storage().removeItem(TOKEN);
   else storage().setItem(TOKEN, value);
   for (const listener of listeners) listener();
 }
 
+/** Signs out every tab of this console. */
+export function signOut() {
+  localStorage.setItem(SIGN_OUT, crypto.randomUUID());
+  setToken(null);
+}
+
 function subscribe(listener: () => void) {
   listeners.add(listener);
-  return () => listeners.delete(listener);
+  window.addEventListener("storage", listener);
+  return () => {
+    listeners.delete(listener);
+    window.removeEventListener("storage", listener);
+  };
 }
 
 export const useToken = () => useSyncExternalStore(subscribe, token);

@@ -1,74 +1,80 @@
-// The change that the parameter `change` names: who made it, what it changed, and where to go from it.
+// The change that the URL names: who made it, what it changed, and where to go from it.
 
 import { useQuery } from "@tanstack/react-query";
 import type { ReactNode } from "react";
+import type { Query } from "../api/client";
+import { keyText } from "../api/kinds";
 import { caching, searchChanges } from "../api/queries";
-import type { Change } from "../api/types";
+import type { Change, Key } from "../api/types";
 import { visible, when } from "../format";
-import { setParams, useParams } from "../state/location";
+import { NO_CHANGE, type SelectedChange, useSelectedChange } from "../state/change";
+import { setParams } from "../state/location";
 import { FieldChanges } from "./diff";
 import { ActorName, ChangeBadge } from "./labels";
-import { Link, ObjectLink } from "./link";
+import { ChangeLink, Link, ObjectLink, UndoLink } from "./link";
 import { ManagerDetails } from "./managed";
+import { Panel } from "./panel";
 import { Loaded, Notice } from "./states";
 
 /** A search covers whole events, and an event has at most this many changes. */
 const EVENT_CHANGES_MAX = 1000;
 
-async function findChange(revision: number, signal: AbortSignal): Promise<Change | null> {
-  const event = await searchChanges({ since: revision, until: revision, unfold: true, objects: true }, EVENT_CHANGES_MAX, signal);
-  return event.items.find((change) => change.changeRevision === revision) ?? event.items[0] ?? null;
+async function findChange({ revision, key }: SelectedChange, signal: AbortSignal): Promise<Change | null> {
+  const search = { ...key, since: revision, until: revision, unfold: true, objects: true };
+  const { items } = await searchChanges(search, EVENT_CHANGES_MAX, signal);
+  return items.find((change) => change.changeRevision === revision) ?? items[0] ?? null;
 }
 
 export function ChangePanel({ children }: { children?: ReactNode }) {
-  const revision = Number(useParams().change);
+  const selected = useSelectedChange();
   const query = useQuery({
-    queryKey: ["change", revision],
-    queryFn: ({ signal }) => findChange(revision, signal),
-    enabled: revision > 0,
+    queryKey: ["change", selected],
+    queryFn: ({ signal }) => (selected ? findChange(selected, signal) : null),
+    enabled: !!selected,
     ...caching(false),
   });
-  if (!(revision > 0)) return null;
+  if (!selected) return null;
+
   return (
-    <aside className="panel card" aria-label="Change">
-      <header>
-        <h2>Revision {revision}</h2>
-        <button type="button" aria-label="Close" onClick={() => setParams({ change: "" })}>
-          ×
-        </button>
-      </header>
+    <Panel label="Change" title={`Revision ${selected.revision}`} closes={NO_CHANGE}>
       <Loaded query={query} what="the change">
         {(change) => (change ? <Details change={change} /> : <Notice title="This revision changed nothing that you may read" />)}
       </Loaded>
       {children}
-    </aside>
+    </Panel>
   );
 }
 
+/** A deleted namespace is restored with its contents. */
+const restoreScope = (key: Key, isDeletion: boolean): Query =>
+  isDeletion && key.resource === "namespaces" ? { namespace: key.name } : { ...key };
+
 function Details({ change }: { change: Change }) {
-  const { key, actor, revision, object } = change;
+  const { key, actor, revision, object, deletedBy } = change;
   const before = change.first - 1;
-  const { ns } = useParams();
-  const isNamespace = key?.resource === "namespaces";
-  const namespace = isNamespace ? key.name : key?.namespace;
-  const scope = isNamespace && change.intent === "Delete" ? { namespace } : key;
+  const isDeletion = change.verb === "delete";
+  const byUser = deletedBy ?? (key && actor.kind === "user" ? { revision, key } : undefined);
   return (
     <>
       <dl className="facts">
         <dt>Object</dt>
         <dd>
-          {key ? <ObjectLink of={key} /> : change.happened} {change.change && <ChangeBadge change={change.change} />}
+          {key ? <ObjectLink of={key} /> : change.happened} {key?.namespace && `in ${visible(key.namespace)} `}
+          {change.change && <ChangeBadge change={isDeletion ? "deleted" : change.change} />}
         </dd>
         <dt>By</dt>
         <dd>
           <ActorName actor={actor} />
           {actor.client && <span className="muted"> with {visible(actor.client.split(" ")[0] ?? "")}</span>}
         </dd>
-        {change.deletedBy && (
+        {deletedBy && (
           <>
             <dt>For</dt>
             <dd>
-              <ActorName actor={change.deletedBy.actor} />
+              <ActorName actor={deletedBy.actor} />, who deleted {visible(keyText(deletedBy.key))} in{" "}
+              <ChangeLink revision={deletedBy.revision} of={deletedBy.key}>
+                revision {deletedBy.revision}
+              </ChangeLink>
             </dd>
           </>
         )}
@@ -99,6 +105,11 @@ function Details({ change }: { change: Change }) {
         <button type="button" onClick={() => setParams({ at: revision })}>
           Go to just after
         </button>
+        {key && isDeletion && (
+          <Link className="button" to="object" query={{ ...key, at: before, end: "" }}>
+            Last state
+          </Link>
+        )}
         {key && (
           <Link className="button" to="diff" query={{ ...key, from: before, at: revision, observed: change.intent === "Status" }}>
             Side-by-side diff
@@ -107,14 +118,18 @@ function Details({ change }: { change: Change }) {
         <Link className="button" to="causes" query={{ revision }}>
           Causes and effects
         </Link>
-        {key && actor.kind === "user" && (
+        {byUser && (
           <>
-            <Link className="button" to="restore" query={{ ...scope, before: revision, at: "" }}>
+            <Link
+              className="button"
+              to="restore"
+              query={{ ...restoreScope(byUser.key, isDeletion), before: byUser.revision, at: "" }}
+            >
               Restore to before…
             </Link>
-            <Link className="button" to="undo" query={{ revision, ns: ns && namespace, at: "" }}>
+            <UndoLink revision={byUser.revision} of={byUser.key}>
               Undo…
-            </Link>
+            </UndoLink>
           </>
         )}
       </div>

@@ -1,20 +1,27 @@
 // A list of changes, as `reckon history` prints it. A row's revision opens the change.
 
 import { useMemo } from "react";
-import { keyText } from "../api/kinds";
+import { type ChangeRow, helmText, type Joining, rowsOf } from "../api/change-rows";
+import { keyId, keyText } from "../api/kinds";
 import type { Change } from "../api/types";
 import { count, fieldText, visible, when } from "../format";
+import { changeParams, useSelectedChange } from "../state/change";
 import { setParams, useParams } from "../state/location";
 import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
 import { ManagerName } from "./managed";
-import { type Column, DataTable } from "./table";
+import { type Column, DataTable, nameColumn } from "./table";
 
 /** Of one row. Its panel has all. */
 const FIELDS_MAX = 3;
 
-function summary({ change, diff, happened, access }: Change): string {
+/** The columns in whose order the server can search. */
+export const HISTORY_ORDER = ["Revision", "Time (UTC)"];
+
+function summary({ change, verb, diff, happened, access }: Change): string {
   if (access?.count === 1) return visible(access.detail);
+  if (change && verb === "delete") return "deleted";
+
   const lines = (diff ?? []).filter(
     ({ path }) => !/^metadata\.(resourceVersion|managedFields|generation)|last-applied-configuration/.test(path),
   );
@@ -25,36 +32,15 @@ function summary({ change, diff, happened, access }: Change): string {
   return change === "updated" && lines.length > 0 ? text : visible(change ?? happened);
 }
 
-type Row = Change & { others: number };
-
-const helmText = ({ operation }: Change) => operation && `Helm ${operation.action} ${operation.release} v${operation.version}`;
-
-/** One row stands for all that a user's Helm operation changed. It shows an object of the chart, and not Helm's own record. */
-function rowsOf(changes: Change[]): Row[] {
-  const [rows, open] = [[] as Row[], new Map<string, Row>()];
-  for (const change of changes) {
-    const release = `${change.operation?.namespace}/${change.operation?.release}`;
-    const row = change.operation && open.get(release);
-    if (row && helmText(row) === helmText(change) && actorText(row.actor) === actorText(change.actor)) {
-      Object.assign(row, row.key?.name.startsWith("sh.helm.release.") ? change : {}, { others: row.others + 1 });
-    } else {
-      const first = { ...change, others: 0 };
-      rows.push(first);
-      open.set(release, first);
-    }
-  }
-  return rows;
-}
-
-const COLUMNS: Column<Row>[] = [
+const COLUMNS: Column<ChangeRow>[] = [
   {
     title: "Revision",
     value: (change) => change.changeRevision,
-    cell: ({ changeRevision, access }) =>
+    cell: ({ changeRevision, key, access }) =>
       access ? (
         changeRevision
       ) : (
-        <button type="button" className="link" onClick={() => setParams({ change: changeRevision })}>
+        <button type="button" className="link" onClick={() => setParams(changeParams(changeRevision, key))}>
           {changeRevision}
         </button>
       ),
@@ -71,26 +57,44 @@ const COLUMNS: Column<Row>[] = [
       </>
     ),
   },
-  { title: "Namespace", value: (change) => change.key?.namespace ?? "" },
+  nameColumn("Namespace", (change) => change.key?.namespace ?? ""),
   {
     title: "Object",
     value: ({ key }) => (key ? keyText(key) : ""),
     cell: ({ key }) => (key?.name ? <ObjectLink of={key} /> : key?.resource),
   },
   { title: "Action", value: (change) => visible(helmText(change) ?? change.intentText) },
-  {
-    title: "Change",
-    className: "changes",
-    value: (row) => summary(row) + (row.others > 0 ? `; and ${count(row.others, "more change")}` : ""),
-  },
 ];
 
-export function ChangeTable({ changes, empty }: { changes: Change[]; empty: string }) {
-  const { change: selected, ns } = useParams();
-  const rows = useMemo(() => rowsOf(changes), [changes]);
+/** `isPartial`: the search has further pages, which may have more of a deletion's dependents. */
+function changeColumn(isPartial: boolean): Column<ChangeRow> {
+  const value = (row: ChangeRow) => {
+    const dependents = row.dependents > 0 ? `, with ${isPartial ? "at least " : ""}${count(row.dependents, "other object")}` : "";
+    return summary(row) + dependents + (row.others > 0 ? `; and ${count(row.others, "more change")}` : "");
+  };
+  return { title: "Change", className: "changes", value };
+}
+
+interface Props {
+  changes: Change[];
+  empty: string;
+  joining: Joining;
+  /** More changes match than were loaded, so only the server can sort them. */
+  isPartial?: boolean;
+}
+
+export function ChangeTable({ changes, empty, joining, isPartial = false }: Props) {
+  const { ns } = useParams();
+  const selected = useSelectedChange();
+  const rows = useMemo(() => rowsOf(changes, joining), [changes, joining]);
+
   // Beside the panel, which shows the change, that column would not fit.
   const hidden = [ns && "Namespace", selected && "Change"];
-  const columns = COLUMNS.filter(({ title }) => !hidden.includes(title));
-  const isSelected = (change: Change) => change.changeRevision === Number(selected);
-  return <DataTable label="Changes" rows={rows} columns={columns} empty={empty} isSelected={isSelected} />;
+  const columns = [...COLUMNS, changeColumn(isPartial)].filter(({ title }) => !hidden.includes(title));
+  const isSelected = ({ key, first, revision, changeRevision }: Change) => {
+    if (!selected?.key || !key) return changeRevision === selected?.revision;
+    return keyId(key) === keyId(selected.key) && first <= selected.revision && selected.revision <= revision;
+  };
+  const sortable = isPartial ? HISTORY_ORDER : undefined;
+  return <DataTable label="Changes" rows={rows} columns={columns} empty={empty} isSelected={isSelected} sortable={sortable} />;
 }

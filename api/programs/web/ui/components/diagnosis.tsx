@@ -5,10 +5,11 @@ import type { Link as Change, Culprit, Diagnosis, GitRepair, Key, PathStep, Repa
 import { duration, fieldText, visible, when } from "../format";
 import { Elsewhere } from "./elsewhere";
 import { ActorName, Badge } from "./labels";
-import { Link, ObjectLink } from "./link";
+import { ChangeLink, ObjectLink, UndoLink } from "./link";
 import { ManagerDetails } from "./managed";
 import { OtherChanges } from "./other-changes";
 import { DiagnosedNamespace, PlacedLink } from "./placed-link";
+import { ServerEvents } from "./server-events";
 import { NotSeen } from "./unseen";
 
 const FIELDS_MAX = 3;
@@ -79,6 +80,12 @@ function Facts({ of }: { of: Diagnosis }) {
       <Faults title="Other failing dependencies" of={of.branches?.flatMap((branch) => branch.slice(-1))} />
       <Changes title="Restarts that brought it to light" of={of.triggers} />
       <Faults title="Other faults in the namespace" of={of.otherFaults} />
+      {of.serverEvents && (
+        <section aria-label="Servers' events">
+          <p className="muted">The servers around that time{of.moreServerEvents && ", among other events that History lists"}</p>
+          <ServerEvents of={of.serverEvents} />
+        </section>
+      )}
       <NotSeen of={of.unseen} />
       <OtherChanges of={of} />
       {of.elsewhere && <Elsewhere of={of.elsewhere} />}
@@ -246,16 +253,12 @@ function Cause(cause: Culprit & { isUntested: boolean }) {
       ))}
       {(undo || (isUntested && change.changeRevision)) && (
         <div className="actions">
-          <Link
-            className="button"
-            to="history"
-            query={{ change: change.changeRevision ?? change.revision, ns: change.key?.namespace }}
-          >
+          <ChangeLink className="button" revision={change.revision} of={change.key}>
             Show the change
-          </Link>
-          <Link className="button" to="undo" query={{ revision: change.revision, ns: change.key?.namespace, at: "" }}>
+          </ChangeLink>
+          <UndoLink revision={change.revision} of={change.key}>
             {undo ? `Undo ${change.revision}` : `Preview an untested undo of ${change.revision}`}
-          </Link>
+          </UndoLink>
         </div>
       )}
     </section>

@@ -2,9 +2,8 @@
 
 import { diffWordsWithSpace, structuredPatch } from "diff";
 import { useMemo } from "react";
-import { stringify } from "yaml";
 import type { FieldChange } from "../api/types";
-import { visible } from "../format";
+import { valueText, visible } from "../format";
 import { Notice } from "./states";
 
 const CONTEXT_LINES = 4;
@@ -12,15 +11,6 @@ const DIFF_TIMEOUT_MS = 2000;
 /** Longer lines are not compared word by word. */
 const WORD_DIFF_CHARS_MAX = 500;
 const FIELDS_MAX = 50;
-
-export function toYaml(value: unknown, sortMapEntries = false): string {
-  return value === null || value === undefined
-    ? ""
-    : visible(stringify(value, { lineWidth: 0, sortMapEntries, aliasDuplicateObjects: false }));
-}
-
-/** Sorted, because writers reorder fields, and without `metadata.generation`, which differs whenever anything else does. */
-const comparable = (object: unknown) => toYaml(object, true).replace(/^(metadata:\n(?: .*\n)*?) {2}generation: \d+\n/m, "$1");
 
 interface Line {
   number: number;
@@ -73,13 +63,14 @@ function Side({ row, side }: { row: Row; side: "left" | "right" }) {
 }
 
 interface Props {
-  before: unknown;
-  after: unknown;
+  /** Empty for an object that is absent. */
+  before: string;
+  after: string;
   titles: [string, string];
 }
 
 export function SideBySide({ before, after, titles }: Props) {
-  const rows = useMemo(() => rowsOf(comparable(before), comparable(after)), [before, after]);
+  const rows = useMemo(() => rowsOf(visible(before), visible(after)), [before, after]);
   if (!rows) return <Notice title="These versions are too large to compare here. Use 'reckon diff'." />;
   if (rows.length === 0) return <Notice title="It was changed, and then changed back" />;
   return (
@@ -115,8 +106,6 @@ export function SideBySide({ before, after, titles }: Props) {
     </table>
   );
 }
-
-export const valueText = (value: unknown) => (typeof value === "string" ? visible(value) : toYaml(value).trimEnd());
 
 function breakableAtDots(path: string) {
   return [...path.matchAll(/[^.]*\.|[^.]+/g)].map((part) => (

@@ -1,14 +1,14 @@
 // All that is unhealthy at the slider's moment, grouped by root, as `reckon why -A` prints it.
 
 import { useFaults } from "../api/faults";
-import { keyText } from "../api/kinds";
-
+import { keyId, keyText } from "../api/kinds";
 import type { FaultGroup } from "../api/types";
-import { count } from "../format";
+import { count, visible } from "../format";
 import { useParams } from "../state/location";
 import { DiagnosisFacts, Faults } from "./diagnosis";
 import { Badge } from "./labels";
 import { ObjectLink } from "./link";
+import { DiagnosedNamespace, PlacedLink } from "./placed-link";
 import { Loaded } from "./states";
 import { NotSeen } from "./unseen";
 
@@ -20,13 +20,16 @@ export function WhatIsWrong() {
   const title = at ? "What was wrong" : "What is wrong now";
   return (
     <section className="stack" aria-label={title}>
-      <h2>{title}</h2>
+      <h2>
+        {title} {ns && <small>in the namespace {visible(ns)}</small>}
+      </h2>
       <Loaded query={query} what="the faults">
         {({ groups, moreRoots, checked, unseen }) => (
           <>
             {groups.length === 0 && (
               <p>
                 <Badge text="No symptom" tone="good" /> in {count(checked, "object")}
+                {ns && ` of the namespace ${visible(ns)}. Other namespaces were not checked.`}
               </p>
             )}
             {groups.map((group) => (
@@ -51,9 +54,11 @@ function Group({ of: { key, diagnosis, affected } }: { of: FaultGroup }) {
       {affected.length > 0 && (
         <p className="affected">
           <span className="muted">Also affected</span>
-          {affected.slice(0, AFFECTED_MAX).map((it) => (
-            <ObjectLink key={Object.values(it.key).join("/")} of={it.key} />
-          ))}
+          <DiagnosedNamespace value={key.namespace}>
+            {affected.slice(0, AFFECTED_MAX).map((it) => (
+              <PlacedLink key={keyId(it.key)} of={it.key} />
+            ))}
+          </DiagnosedNamespace>
           {affected.length > AFFECTED_MAX && `and ${affected.length - AFFECTED_MAX} more`}
         </p>
       )}

@@ -1,8 +1,7 @@
 // Inputs that are bound to a parameter of the URL. A text takes effect on Enter, or when it loses the focus.
 
 import { useId, useState } from "react";
-import { json, withQuery } from "../api/client";
-import { resourceOf, useKinds } from "../api/kinds";
+import { json, type Query, withQuery } from "../api/client";
 import type { Revision } from "../api/types";
 import { setParams, useParams } from "../state/location";
 
@@ -13,6 +12,8 @@ interface TextProps {
   suggestions?: string[];
   /** Takes a revision, a time or an age. */
   isMoment?: boolean;
+  /** Turns a new text into parameters, if it is not simply this field's value. Its error is shown at the field. */
+  read?: (text: string) => Query | Promise<Query>;
   /** Parameters that a new value clears. */
   clears?: string[];
 }
@@ -23,25 +24,27 @@ async function parseMoment(text: string): Promise<string> {
   return parsed ?? text;
 }
 
-export function TextField({ label, name, placeholder, suggestions, isMoment, clears = [] }: TextProps) {
+export function TextField({ label, name, placeholder, suggestions, isMoment, read, clears = [] }: TextProps) {
   const value = useParams()[name] ?? "";
   const [draft, setDraft] = useState<string>();
   const list = useId();
+  const paramsOf = async (text: string): Promise<Query> => {
+    if (read) return read(text);
+    return { [name]: isMoment && text ? await parseMoment(text) : text };
+  };
   const commit = async (input: HTMLInputElement) => {
     const text = input.value.trim();
-    let parsed = text;
-    if (isMoment && text && text !== value) {
-      try {
-        parsed = await parseMoment(text);
-      } catch (error) {
-        input.setCustomValidity(error instanceof Error ? error.message : String(error));
-        if (input === document.activeElement) input.reportValidity();
-        return;
-      }
+    if (text === value) return setDraft(undefined);
+
+    try {
+      const params = await paramsOf(text);
       if (input.value.trim() !== text) return;
+      setDraft(undefined);
+      setParams({ ...Object.fromEntries(clears.map((name) => [name, ""])), ...params });
+    } catch (error) {
+      input.setCustomValidity(error instanceof Error ? error.message : String(error));
+      if (input === document.activeElement) input.reportValidity();
     }
-    setDraft(undefined);
-    if (parsed !== value) setParams({ ...Object.fromEntries(clears.map((name) => [name, ""])), [name]: parsed });
   };
   return (
     <label className={isMoment ? "field moment" : "field"}>
@@ -70,11 +73,6 @@ export function TextField({ label, name, placeholder, suggestions, isMoment, cle
       )}
     </label>
   );
-}
-
-export function KindField() {
-  const suggestions = useKinds().data?.map(resourceOf) ?? [];
-  return <TextField label="Kind" name="resource" placeholder="all" suggestions={suggestions} clears={["name", "namespace"]} />;
 }
 
 /** `options` are values with their labels; the first is the default. */

@@ -4,6 +4,7 @@ import type { Health, Tone } from "../api/health";
 import { isPerson, nameOf } from "../api/marks";
 import type { Actor } from "../api/types";
 import { visible } from "../format";
+import { LongName } from "./long-name";
 
 export function Badge({ text, tone }: Health) {
   return <span className={`badge ${tone}`}>{visible(text)}</span>;
@@ -19,12 +20,10 @@ export const actorText = (actor: Actor) => visible(`${actor.impersonator ? `${ac
 
 /** People have a diamond, as on the timeline. */
 export function ActorName({ actor }: { actor: Actor }) {
+  const origin = actor.address ? visible(`${actor.client} from ${actor.address}`) : actor.kind;
   return (
-    <span
-      className={isPerson(actor) ? "actor person" : "actor"}
-      title={actor.address ? visible(`${actor.client} from ${actor.address}`) : actor.kind}
-    >
-      {actorText(actor)}
+    <span className={isPerson(actor) ? "actor person" : "actor"} title={origin}>
+      <LongName text={actorText(actor)} title={`${actorText(actor)} (${origin})`} />
     </span>
   );
 }

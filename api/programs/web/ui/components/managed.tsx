@@ -2,7 +2,7 @@
 
 import type { ManagedBy } from "../api/types";
 import { visible } from "../format";
-import { Link } from "./link";
+import { ChangeLink, Link } from "./link";
 
 /** For a table's cell, after the author. */
 export function ManagerName({ managed }: { managed?: ManagedBy | null }) {
@@ -24,18 +24,9 @@ export function ManagerDetails({ managed, revision }: { managed: ManagedBy; revi
             Open the {visible(managed.kind)}
           </Link>
           {cause && (
-            <Link
-              to="history"
-              query={{
-                resource: cause.key.resource,
-                name: cause.key.name,
-                ns: cause.key.namespace,
-                at: "",
-                change: cause.revision,
-              }}
-            >
+            <ChangeLink revision={cause.revision} of={cause.key}>
               Open revision {cause.revision}
-            </Link>
+            </ChangeLink>
           )}
         </div>
       )}

@@ -3,7 +3,7 @@
 import type { Link as Change, Diagnosis, Point } from "../api/types";
 import { fieldText, visible, when } from "../format";
 import { ActorName } from "./labels";
-import { Link } from "./link";
+import { ChangeLink, Link } from "./link";
 import { ManagerDetails } from "./managed";
 import { PlacedLink } from "./placed-link";
 
@@ -66,7 +66,11 @@ function Row({ of }: { of: Change }) {
   const fields = of.change === "updated" ? of.diff?.slice(0, FIELDS_MAX).map(fieldText).join("; ") : undefined;
   return (
     <tr>
-      <td>{of.revision}</td>
+      <td>
+        <ChangeLink revision={of.revision} of={of.key}>
+          {of.revision}
+        </ChangeLink>
+      </td>
       <td>{when(of)}</td>
       <td>
         <ActorName actor={of.actor} />

@@ -10,9 +10,9 @@ export const DiagnosedNamespace = createContext("");
 export function PlacedLink({ of }: { of: Key }) {
   const own = useContext(DiagnosedNamespace);
   return (
-    <>
+    <span>
       <ObjectLink of={of} />
       {of.namespace && of.namespace !== own && ` in ${visible(of.namespace)}`}
-    </>
+    </span>
   );
 }

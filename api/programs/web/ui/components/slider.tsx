@@ -5,7 +5,7 @@ import { scaleUtc } from "d3-scale";
 import { useState } from "react";
 import { firstChange } from "../api/queries";
 import { useMarks } from "../api/timeline";
-import { clock, duration, iso, isRevision } from "../format";
+import { clock, duration, iso, isRevision, SECOND } from "../format";
 import { serverNow, useLive } from "../state/live";
 import { setParams, useParams } from "../state/location";
 import { PRESENT, type Range, SPANS, setRange, useRange } from "../state/range";
@@ -14,6 +14,8 @@ import { Axis } from "./axis";
 import { TextField } from "./fields";
 
 const STEPS = 1000;
+/** The server's clock is known only this well. */
+const FUTURE_MIN_MS = 3 * SECOND;
 export const ACTS_MAX = 2000;
 
 export function Slider() {
@@ -39,17 +41,19 @@ export function Slider() {
     mutationFn: async (direction: "newest" | "oldest") => {
       const after = isRevision(at) ? Number(at) + 1 : iso((moment ?? now) + 1);
       const bound = direction === "newest" ? { before: at } : { since: after };
-      const change = await firstChange({ namespace: ns, order: direction, ...bound });
+      const change = await firstChange({ namespace: ns, order: direction, byUsers: true, summarize: true, ...bound });
       const time = Date.parse(change?.time ?? "");
       if (change) setParams({ at: change.revision, ...(time < start || time > end ? { end: "" } : {}) });
       else if (direction === "oldest") setParams(PRESENT);
     },
   });
-  const ago = moment ? `${duration(Math.max(0, now - moment))} ago` : "";
+  const ago = moment ? `, ${duration(Math.max(0, now - moment))} ago` : "";
+  // The field refuses such a time, but a link may have one.
+  const isFuture = !isRevision(at) && (moment ?? 0) > serverNow() + FUTURE_MIN_MS;
   return (
     <section className={at ? "slider past" : "slider"} aria-label="Time">
       <div className="readout">
-        <strong>{at ? `The past${ago && `, ${ago}`}` : "The present"}</strong>
+        <strong>{isFuture ? "The future" : at ? `The past${ago}` : "The present"}</strong>
         <span>{at ? moment && `${clock(moment)} UTC` : revision > 0 && `revision ${revision}`}</span>
       </div>
       <button type="button" aria-label="Previous act" title="Previous act of a person" onClick={() => jump.mutate("newest")}>

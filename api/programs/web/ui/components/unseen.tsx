@@ -14,12 +14,19 @@ const REASONS: Record<string, string> = {
   outside: "because history has no such record",
 };
 
-/** `isUnfinished`: older pages have not been read yet. */
-export function Searched({ coverage, isUnfinished }: { coverage?: Coverage | null; isUnfinished: boolean }) {
+interface SearchedProps {
+  coverage?: Coverage | null;
+  /** Further pages have not been read yet. */
+  isUnfinished: boolean;
+  isOldestFirst: boolean;
+}
+
+export function Searched({ coverage, isUnfinished, isOldestFirst }: SearchedProps) {
   if (!coverage) return null;
   return (
     <p className="muted">
-      {isUnfinished ? "Searched so far: only the newest of the" : "Searched:"} {visible(coverage.text)}.
+      {isUnfinished ? `Searched so far: only the ${isOldestFirst ? "oldest" : "newest"} of the` : "Searched:"}{" "}
+      {visible(coverage.text)}.
     </p>
   );
 }

@@ -1,7 +1,9 @@
 // The colour theme: the system's, unless the user has chosen one.
 
-export const THEMES = ["system", "light", "dark"];
+const THEMES = ["system", "light", "dark"];
 const THEME = "reckon.theme";
+
+export const nextTheme = (theme: string) => THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length] ?? "system";
 
 export const savedTheme = () => localStorage.getItem(THEME) ?? "system";
 

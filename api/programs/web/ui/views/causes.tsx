@@ -4,13 +4,15 @@ import { useQuery } from "@tanstack/react-query";
 import { stratify } from "d3-hierarchy";
 import { json, withQuery } from "../api/client";
 import { keyText } from "../api/kinds";
-import { caching } from "../api/queries";
+import { cachingCostly, MASKED } from "../api/queries";
 import type { Chain, Effects, Key, LogEvent } from "../api/types";
 import { ChangePanel } from "../components/change-panel";
 import { CheckField } from "../components/fields";
 import { ActorName } from "../components/labels";
+import { LongName } from "../components/long-name";
 import { Loaded } from "../components/states";
 import { duration, visible } from "../format";
+import { changeParams } from "../state/change";
 import { setParams, useParams } from "../state/location";
 import { useRange } from "../state/range";
 
@@ -28,7 +30,7 @@ async function load(revision: string, signal: AbortSignal) {
   const { items, cut } = await json<Effects>(url, { signal });
   const [root, key] = [items[0], items[0]?.changes[0]?.key];
   const hasCause = key && !!root?.cause.revision;
-  const why = hasCause ? await json<Chain>(withQuery("/reckon/v1/why", { ...key, revision }), { signal }) : undefined;
+  const why = hasCause ? await json<Chain>(withQuery("/reckon/v1/why", { ...key, revision, ...MASKED }), { signal }) : undefined;
   const causes: Step[] = why?.chain.slice(1).map((link, index) => ({ ...link, parent: why.chain[index + 2]?.revision })) ?? [];
   const effects = items.map(
     (item): Step => ({
@@ -58,8 +60,8 @@ export function Causes() {
   const query = useQuery({
     queryKey: ["causes", revision],
     queryFn: ({ signal }) => load(revision, signal),
-    ...caching(false),
-    staleTime: 0,
+    // Effects may still follow.
+    ...cachingCostly(true),
   });
   return (
     <>
@@ -118,16 +120,16 @@ function Graph({ root, steps }: { root: number; steps: Step[] }) {
             aria-current={step.revision === root}
             title={visible(step.intentText)}
             style={{ left: x, top: y, width: WIDTH, height: HEIGHT }}
-            onClick={() => setParams({ change: step.revision })}
+            onClick={() => setParams(changeParams(step.revision, step.key))}
           >
             <span className="row">
               <ActorName actor={step.actor} />
               <small>+{duration(Date.parse(step.time) - began)}</small>
             </span>
             <strong>{visible(step.intentText)}</strong>
-            <small>
-              {step.key ? keyText(step.key) : step.happened}
-              {(step.others ?? 0) > 0 && ` and ${step.others} more`}
+            <small className="subject">
+              {step.key ? <LongName text={keyText(step.key)} /> : visible(step.happened)}
+              {(step.others ?? 0) > 0 && <span>and {step.others} more</span>}
             </small>
           </button>
         ))}

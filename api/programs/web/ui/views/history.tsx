@@ -5,8 +5,9 @@ import { useMemo } from "react";
 import type { Query } from "../api/client";
 import { caching, searchChanges } from "../api/queries";
 import { ChangePanel } from "../components/change-panel";
-import { ChangeTable } from "../components/change-table";
-import { CheckField, KindField, SelectField, TextField } from "../components/fields";
+import { ChangeTable, HISTORY_ORDER } from "../components/change-table";
+import { CheckField, SelectField, TextField } from "../components/fields";
+import { KindField, NameField, UserField } from "../components/object-fields";
 import { Loaded } from "../components/states";
 import { NotSeen, Searched, unseenOf } from "../components/unseen";
 import { count, momentText } from "../format";
@@ -17,6 +18,9 @@ const VERBS = ["create", "update", "patch", "delete", "read", "exec", "attach", 
   (verb): [string, string] => [verb, verb],
 );
 
+/** A row shortens the paths of a pod template. */
+const readField = (text: string) => ({ field: text.replace(/^…/, "spec.template.spec.") });
+
 export function History() {
   const { ns, resource, name, user, verb, labels, field, commit, since } = useParams();
   return (
@@ -24,11 +28,11 @@ export function History() {
       <div className="toolbar">
         <h1>History</h1>
         <KindField />
-        <TextField label="Name" name="name" />
-        <TextField label="User" name="user" />
+        <NameField />
+        <UserField />
         <SelectField label="Verb" name="verb" options={[["", "all"], ...VERBS]} />
         <TextField label="Labels" name="labels" placeholder="app=web" />
-        <TextField label="Field" name="field" placeholder="spec.replicas" />
+        <TextField label="Field" name="field" placeholder="spec.replicas" read={readField} />
         <TextField label="Commit" name="commit" placeholder="hash or chart version" />
         <TextField label="Since" name="since" placeholder="revision, time or 10m" isMoment />
         <CheckField label="Routine changes" name="unfold" />
@@ -39,8 +43,18 @@ export function History() {
 }
 
 export function Search({ filter }: { filter: Query }) {
-  const { at = "", unfold } = useParams();
-  const search = { ...filter, until: at, unfold: !!unfold, summarize: !unfold, happened: true };
+  const { at = "", unfold, sort = "" } = useParams();
+  const isOldestFirst = HISTORY_ORDER.includes(sort);
+  const search = {
+    ...filter,
+    until: at,
+    order: isOldestFirst ? "oldest" : "",
+    unfold: !!unfold,
+    summarize: !unfold,
+    happened: true,
+  };
+  // A search for certain objects or authors lists each that it finds.
+  const isSpecific = ["resource", "name", "user", "labelSelector", "field", "commit"].some((name) => filter[name]);
   const query = useInfiniteQuery({
     queryKey: ["history", search],
     queryFn: ({ signal, pageParam }) => searchChanges({ ...search, continue: pageParam }, PAGE, signal),
@@ -59,6 +73,8 @@ export function Search({ filter }: { filter: Query }) {
           <>
             <ChangeTable
               changes={changes}
+              joining={unfold ? "none" : isSpecific ? "steps" : "dependents"}
+              isPartial={query.hasNextPage}
               empty={
                 query.hasNextPage
                   ? "No changes match so far"
@@ -73,14 +89,14 @@ export function Search({ filter }: { filter: Query }) {
                 may read are searched.
               </p>
             )}
-            <Searched coverage={coverage} isUnfinished={query.hasNextPage} />
+            <Searched coverage={coverage} isUnfinished={query.hasNextPage} isOldestFirst={isOldestFirst} />
             <NotSeen of={unseen} />
             <p className="more">
               {count(changes.length, "change")} until {momentText(at)}
               {!!folded && `; folded: ${count(folded, "routine change")} by controllers`}
               {query.hasNextPage && (
                 <button type="button" disabled={query.isFetchingNextPage} onClick={() => query.fetchNextPage()}>
-                  Search further back
+                  {isOldestFirst ? "Search further on" : "Search further back"}
                 </button>
               )}
             </p>

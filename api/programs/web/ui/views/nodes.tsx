@@ -6,9 +6,10 @@ import { isUnwell, nodeHealth, podTone, rowStatus } from "../api/health";
 import { keyOf, NODES, PODS, pathOf } from "../api/kinds";
 import type { KubeObject, List, Resources, Table } from "../api/kubernetes";
 import { useAt, useGet, useListAt } from "../api/queries";
-import { TextField } from "../components/fields";
+import { CheckField } from "../components/fields";
 import { Badge, Gauge } from "../components/labels";
 import { ObjectLink } from "../components/link";
+import { FindField, hasName } from "../components/row-filter";
 import { Failure, Loaded, Notice } from "../components/states";
 import { bytes, cores, count, quantity } from "../format";
 import { useParams } from "../state/location";
@@ -19,22 +20,28 @@ const SQUARES_MAX = 250;
 interface PodRow {
   name: string;
   status: string;
+  /** It no longer counts against the node's capacity. */
+  isFinished: boolean;
 }
 
 function podsByNode(table?: Table): Map<string, PodRow[]> {
   const column = (title: string) => table?.columnDefinitions.findIndex(({ name }) => name === title) ?? -1;
   const [name, ready, status, node] = [column("Name"), column("Ready"), column("Status"), column("Node")];
   const byNode = new Map<string, PodRow[]>();
-  for (const { cells } of table?.rows ?? []) {
+  for (const { cells, conditions } of table?.rows ?? []) {
     const pods = byNode.get(String(cells[node])) ?? [];
     byNode.set(String(cells[node]), pods);
-    pods.push({ name: String(cells[name]), status: rowStatus(String(cells[status]), String(cells[ready])) });
+    pods.push({
+      name: String(cells[name]),
+      status: rowStatus(String(cells[status]), String(cells[ready])),
+      isFinished: !!conditions,
+    });
   }
   return byNode;
 }
 
 export function Nodes() {
-  const { at, ns, find = "" } = useParams();
+  const { at, ns, find, unwell } = useParams();
   const [limit, setLimit] = useState(NODES_PER_PAGE);
   const nodes = useListAt(pathOf(NODES));
   const pods = useAt<Table>(pathOf(PODS, ns), { includeObject: "None" }, { accept: TABLE });
@@ -48,7 +55,8 @@ export function Nodes() {
     <>
       <div className="toolbar">
         <h1>Nodes</h1>
-        <TextField label="Name contains" name="find" />
+        <FindField />
+        <CheckField label="Only unhealthy" name="unwell" />
         <p className="muted">
           {!!unscheduled && `${count(unscheduled, "pod")} without a node. `}
           {ns && `Only pods in ${ns} are counted. `}
@@ -57,7 +65,7 @@ export function Nodes() {
       </div>
       <Loaded query={nodes} what="nodes">
         {({ items }) => {
-          const found = items.filter((node) => node.metadata.name.includes(find));
+          const found = items.filter((node) => hasName(node.metadata.name, find) && (!unwell || isUnwell(nodeHealth(node))));
           found.sort((a, b) => rank(a) - rank(b) || order.compare(a.metadata.name, b.metadata.name));
           if (found.length === 0) return <Notice title="No nodes match at this moment" />;
           return (
@@ -83,6 +91,7 @@ export function Nodes() {
 }
 
 function NodeCard({ node, pods, usage }: { node: KubeObject; pods?: PodRow[]; usage?: Resources }) {
+  const { ns } = useParams();
   const capacity = node.status?.allocatable ?? {};
   const unwell = pods?.filter(({ status }) => podTone(status) === "bad").length;
   return (
@@ -94,7 +103,13 @@ function NodeCard({ node, pods, usage }: { node: KubeObject; pods?: PodRow[]; us
       </h2>
       {usage && <Gauge label="CPU used" used={quantity(usage.cpu)} of={quantity(capacity.cpu)} format={cores} />}
       {usage && <Gauge label="Memory used" used={quantity(usage.memory)} of={quantity(capacity.memory)} format={bytes} />}
-      {pods && <Gauge label="Pods" used={pods.length} of={quantity(capacity.pods)} />}
+      {pods && (
+        <Gauge
+          label={ns ? `Pods in ${ns}` : "Pods"}
+          used={pods.filter((pod) => !pod.isFinished).length}
+          of={quantity(capacity.pods)}
+        />
+      )}
       <div className="squares">
         {pods?.slice(0, SQUARES_MAX).map(({ name, status }, index) => (
           <i key={index} className={podTone(status)} title={`${name}: ${status}`} />

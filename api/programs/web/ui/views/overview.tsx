@@ -4,7 +4,7 @@ import { useQuery } from "@tanstack/react-query";
 import { isUnwell, nodeHealth } from "../api/health";
 import { keyOf, NODES, pathOf } from "../api/kinds";
 import { caching, searchChanges, useGet, useListAt } from "../api/queries";
-import type { MemberList, MirrorStatus, Status } from "../api/types";
+import type { MirrorStatus, Status } from "../api/types";
 import { useWorkloads } from "../api/workloads";
 import { ChangePanel } from "../components/change-panel";
 import { ChangeTable } from "../components/change-table";
@@ -13,9 +13,10 @@ import { useMirrorGaps } from "../components/gaps";
 import { Badge } from "../components/labels";
 import { Link, ObjectLink } from "../components/link";
 import { Loaded } from "../components/states";
-import { clock, duration, iso, SECOND } from "../format";
+import { clock, duration, iso, SECOND, visible } from "../format";
 import { useParams } from "../state/location";
 import { useRange } from "../state/range";
+import { ServerCards } from "./overview-servers";
 
 const UNWELL_MAX = 5;
 const ACTS = 10;
@@ -37,7 +38,7 @@ export function Overview() {
           <WorkloadsCard />
           <NodesCard />
           {status.data?.mirror && <SourceCard {...status.data.mirror} />}
-          {!isMirror && <ServersCard term={status.data?.term} />}
+          {!isMirror && <ServerCards status={status.data} />}
           {(!isMirror || status.data?.archive) && (
             <section className="card" aria-label="Backup">
               <h2>
@@ -56,11 +57,16 @@ export function Overview() {
   );
 }
 
+function InNamespace() {
+  const { ns } = useParams();
+  return ns && <small>in {visible(ns)}</small>;
+}
+
 function WorkloadsCard() {
   return (
     <section className="card" aria-label="Workloads">
       <h2>
-        <Link to="workloads">Workloads</Link>
+        <Link to="workloads">Workloads</Link> <InNamespace />
       </h2>
       <Loaded query={useWorkloads()} what="workloads">
         {({ items }) => {
@@ -72,9 +78,7 @@ function WorkloadsCard() {
               </p>
               {unwell.slice(0, UNWELL_MAX).map(({ kind, object, health }) => (
                 <p className="row" key={object.metadata.uid}>
-                  <ObjectLink of={keyOf(kind, object)}>
-                    {object.metadata.namespace}/{object.metadata.name}
-                  </ObjectLink>
+                  <ObjectLink of={keyOf(kind, object)}>{`${object.metadata.namespace}/${object.metadata.name}`}</ObjectLink>
                   <Badge {...health} />
                 </p>
               ))}
@@ -130,41 +134,6 @@ function SourceCard({ source, gaps, namespaces = [], audit, admission }: MirrorS
   );
 }
 
-function ServersCard({ term }: { term?: number }) {
-  return (
-    <section className="card" aria-label="Servers">
-      <h2>
-        Raft members <small>now{term !== undefined && `, term ${term}`}</small>
-      </h2>
-      <Loaded query={useGet<MemberList>("/reckon/v1/members", {}, true)} what="members">
-        {({ members }) =>
-          members.map(({ id, name, address, role, answers, lag, version, commit }) => (
-            <p className="row" key={id}>
-              <span title={address}>
-                {name}
-                <br />
-                <small className="muted">
-                  {version ? `${version} (${commit?.slice(0, 12) ?? "commit unknown"})` : "version unknown"}
-                </small>
-              </span>
-              {typeof lag === "number" && (
-                <span className="muted" title="Log entries behind the leader">
-                  lag {lag}
-                </span>
-              )}
-              {answers === false ? (
-                <Badge text="unreachable" tone="bad" />
-              ) : (
-                <Badge text={role} tone={role === "leader" ? "good" : "plain"} />
-              )}
-            </p>
-          ))
-        }
-      </Loaded>
-    </section>
-  );
-}
-
 function Backup({ archive, recovery, warnings }: Status) {
   // This server's own lost key files are at the top of the page.
   const others = recovery?.warnings.filter(({ server, message }) => !warnings.includes(`${server}: ${message}`)) ?? [];
@@ -195,7 +164,7 @@ function LatestActs() {
   const { start, end, moment, oldest = 0, isKnown } = useRange();
   const span = end - start;
   const from = Math.floor((moment ?? end) / span - 1) * span;
-  const search = { namespace: ns, since: from > oldest ? iso(from) : "", until: at };
+  const search = { namespace: ns, since: from > oldest ? iso(from) : "", until: at, byUsers: true, summarize: true };
   const query = useQuery({
     queryKey: ["acts", search],
     queryFn: ({ signal }) => searchChanges(search, ACTS, signal),
@@ -205,12 +174,13 @@ function LatestActs() {
   return (
     <section className="stack">
       <h2>
-        <Link to="history">Latest changes by people</Link>
+        <Link to="history">Latest changes by people</Link> <InNamespace />
       </h2>
       <Loaded query={query} what="history">
         {({ items }) => (
           <ChangeTable
             changes={items}
+            joining="dependents"
             empty={`Nobody changed anything that you may read in the ${duration(span)} before this moment`}
           />
         )}

@@ -1,11 +1,12 @@
 // Restores an object or a namespace to the slider's moment or, without one, to just before the change that `before` names.
 
 import { useQuery } from "@tanstack/react-query";
-import { codeOf, json } from "../api/client";
-import { keyText } from "../api/kinds";
+import { codeOf, json, withQuery } from "../api/client";
+import { type Kind, keyText, resourceOf } from "../api/kinds";
 import { caching } from "../api/queries";
 import type { RestoreRequest } from "../api/types";
-import { KindField, TextField } from "../components/fields";
+import { TextField } from "../components/fields";
+import { KindField, NameField, OwnNamespaceField } from "../components/object-fields";
 import { RestorePlan } from "../components/restore-plan";
 import { Loaded, Notice } from "../components/states";
 import { momentText } from "../format";
@@ -28,7 +29,8 @@ export function Restore() {
       <div className="toolbar">
         <h1>Restore</h1>
         <KindField />
-        <TextField label="Name" name="name" />
+        <NameField />
+        <OwnNamespaceField />
         <TextField label="To (the slider)" name="at" placeholder="revision, time or 10m" isMoment clears={["end"]} />
       </div>
       {!isComplete ? (
@@ -46,6 +48,17 @@ export function Restore() {
   );
 }
 
+/** The route takes a kind only as history names it. */
+async function resolved(scope: Scope, at: string): Promise<Scope> {
+  if (!scope.resource) return scope;
+
+  const kind = await json<Kind>(withQuery("/reckon/v1/resource", { resource: scope.resource, namespace: scope.namespace, at }));
+  if (kind.namespaced && !scope.namespace) {
+    throw new Error(`${kind.plural} are in namespaces: enter that of ${scope.name} at the top of the page.`);
+  }
+  return { resource: resourceOf(kind), namespace: kind.namespaced ? scope.namespace : undefined, name: scope.name };
+}
+
 /** A namespace that has been deleted is restored with its contents. */
 async function withContents(scope: Scope): Promise<Scope> {
   if (scope.resource !== "namespaces" || !scope.name) return scope;
@@ -61,7 +74,7 @@ async function withContents(scope: Scope): Promise<Scope> {
 function Plan({ scope, at, before }: { scope: Scope; at?: string; before: number }) {
   const query = useQuery({
     queryKey: ["scope", scope, at, before],
-    queryFn: () => withContents(scope),
+    queryFn: async () => withContents(await resolved(scope, at ?? String(before - 1))),
     ...caching(false),
     gcTime: 0,
   });

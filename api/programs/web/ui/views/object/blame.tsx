@@ -4,15 +4,16 @@ import { useMemo } from "react";
 import { useGet } from "../../api/queries";
 import type { Blame as Answer, BlamedEvent, Key } from "../../api/types";
 import { ChangePanel } from "../../components/change-panel";
-import { valueText } from "../../components/diff";
 import { ActorName, actorText } from "../../components/labels";
 import { ManagerName } from "../../components/managed";
 import { Loaded } from "../../components/states";
 import { type Column, DataTable } from "../../components/table";
-import { visible, when } from "../../format";
+import { valueText, visible, when } from "../../format";
+import { changeParams } from "../../state/change";
 import { setParams, useParams } from "../../state/location";
 
 interface Row {
+  of: Key;
   path: string;
   value: unknown;
   event?: BlamedEvent;
@@ -38,9 +39,9 @@ const COLUMNS: Column<Row>[] = [
   {
     title: "Revision",
     value: ({ event }) => event?.revision ?? 0,
-    cell: ({ event }) =>
+    cell: ({ event, of }) =>
       event && (
-        <button type="button" className="link" onClick={() => setParams({ change: event.revision })}>
+        <button type="button" className="link" onClick={() => setParams(changeParams(event.revision, of))}>
           {event.revision}
         </button>
       ),
@@ -51,8 +52,10 @@ export function Blame({ of }: { of: Key }) {
   const { at, change } = useParams();
   const query = useGet<Answer>("/reckon/v1/blame", { ...of, at }, !at);
   const rows = useMemo(() => {
-    const events = new Map(query.data?.events.map((event) => [event.revision, event]));
-    return query.data?.fields.map((field): Row => ({ ...field, event: events.get(field.revision ?? 0) })) ?? [];
+    if (!query.data) return [];
+    const { key, fields, events } = query.data;
+    const byRevision = new Map(events.map((event) => [event.revision, event]));
+    return fields.map((field): Row => ({ ...field, of: key, event: byRevision.get(field.revision ?? 0) }));
   }, [query.data]);
   const isSelected = ({ event }: Row) => event?.revision === Number(change);
   return (

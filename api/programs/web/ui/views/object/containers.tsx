@@ -2,7 +2,7 @@
 
 import type { Container, ContainerState, ContainerStatus, KubeObject } from "../../api/kubernetes";
 import { Badge } from "../../components/labels";
-import { type Column, DataTable } from "../../components/table";
+import { type Column, DataTable, nameColumn } from "../../components/table";
 import { clock, visible } from "../../format";
 
 type Row = Container & { status?: ContainerStatus };
@@ -20,8 +20,8 @@ function exitText(exit: ContainerState["terminated"]): string {
 }
 
 const COLUMNS: Column<Row>[] = [
-  { title: "Container", value: ({ name }) => name },
-  { title: "Image", value: ({ image }) => visible(image ?? "") },
+  nameColumn("Container", ({ name }) => name),
+  nameColumn("Image", ({ image }) => image ?? ""),
   {
     title: "State",
     value: stateOf,

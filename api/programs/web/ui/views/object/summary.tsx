@@ -1,18 +1,14 @@
-// An object's metadata, owners and conditions; a pod's containers; a workload's owner tree; a node's pods and their requests.
+// An object's metadata, owners and conditions; a pod's containers; a workload's owner tree; a node's pods.
 
 import { Fragment } from "react";
-import { podHealth } from "../../api/health";
-import { type Kind, keyOf, PODS, pathOf, resourceOf, useKinds } from "../../api/kinds";
+import { type Kind, resourceOf, useKinds } from "../../api/kinds";
 import type { KubeObject, Owner } from "../../api/kubernetes";
-import { useListAt } from "../../api/queries";
-import { Badge, Gauge } from "../../components/labels";
 import { ObjectLink } from "../../components/link";
 import { OWNED, OwnerTree } from "../../components/owner-tree";
-import { Loaded } from "../../components/states";
-import { type Column, DataTable } from "../../components/table";
-import { bytes, clock, cores, quantity, visible } from "../../format";
+import { clock, visible } from "../../format";
 import { useParams } from "../../state/location";
 import { Containers } from "./containers";
+import { NodePods } from "./node-pods";
 
 export function Summary({ kind, object }: { kind: Kind; object: KubeObject }) {
   const { labels = {}, annotations = {}, ownerReferences = [], creationTimestamp, namespace = "" } = object.metadata;
@@ -95,55 +91,12 @@ function Pairs({ title, pairs }: { title: string; pairs: Record<string, string> 
 
 function OwnerLink({ owner, namespace }: { owner: Owner; namespace: string }) {
   const group = owner.apiVersion.includes("/") ? owner.apiVersion.split("/")[0] : "";
-  const kind = useKinds().data?.find((kind) => kind.kind === owner.kind && kind.group === group);
+  const kind = useKinds(useParams().at).data?.find((kind) => kind.kind === owner.kind && kind.group === group);
   const text = `${owner.kind} ${owner.name}`;
   if (!kind) return text;
   return (
     <ObjectLink of={{ resource: resourceOf(kind), namespace: kind.namespaced ? namespace : "", name: owner.name }}>
       {text}
     </ObjectLink>
-  );
-}
-
-function requested(pod: KubeObject, resource: string): number {
-  return pod.spec?.containers?.reduce((sum, { resources }) => sum + quantity(resources?.requests?.[resource]), 0) ?? 0;
-}
-
-const POD_COLUMNS: Column<KubeObject>[] = [
-  { title: "Namespace", value: (pod) => pod.metadata.namespace ?? "" },
-  {
-    title: "Pod",
-    value: (pod) => pod.metadata.name,
-    cell: (pod) => <ObjectLink of={keyOf(PODS, pod)}>{pod.metadata.name}</ObjectLink>,
-  },
-  { title: "Status", value: (pod) => podHealth(pod).text, cell: (pod) => <Badge {...podHealth(pod)} /> },
-  { title: "CPU request", value: (pod) => requested(pod, "cpu") * 1000, cell: (pod) => cores(requested(pod, "cpu")) },
-  { title: "Memory request", value: (pod) => requested(pod, "memory"), cell: (pod) => bytes(requested(pod, "memory")) },
-];
-
-function NodePods({ node }: { node: KubeObject }) {
-  const query = useListAt(pathOf(PODS, useParams().ns), { fieldSelector: `spec.nodeName=${node.metadata.name}` });
-  const capacity = node.status?.allocatable ?? {};
-  return (
-    <Loaded query={query} what="pods">
-      {({ items }) => {
-        const running = items.filter(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed");
-        const total = (resource: string) => running.reduce((sum, pod) => sum + requested(pod, resource), 0);
-        return (
-          <div className="stack">
-            <section className="card cards halves" aria-label="Requests">
-              <Gauge label="CPU that the containers request" used={total("cpu")} of={quantity(capacity.cpu)} format={cores} />
-              <Gauge
-                label="Memory that the containers request"
-                used={total("memory")}
-                of={quantity(capacity.memory)}
-                format={bytes}
-              />
-            </section>
-            <DataTable label="Pods" rows={items} columns={POD_COLUMNS} empty="No pods are on this node at this moment" />
-          </div>
-        );
-      }}
-    </Loaded>
   );
 }

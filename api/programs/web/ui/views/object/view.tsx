@@ -1,18 +1,19 @@
 // One object at the slider's moment, in tabs.
 
+import { codeOf } from "../../api/client";
 import { useJudge } from "../../api/faults";
 import { healthOf } from "../../api/health";
-import { type Kind, resourceOf, useObject } from "../../api/kinds";
-import { useGet } from "../../api/queries";
+import { type Kind, resourceOf, useKind, useObject } from "../../api/kinds";
 import type { Key } from "../../api/types";
 import { CheckField } from "../../components/fields";
 import { Badge } from "../../components/labels";
 import { Link } from "../../components/link";
-import { Loaded } from "../../components/states";
+import { Loaded, Notice } from "../../components/states";
 import { visible } from "../../format";
 import { useParams } from "../../state/location";
 import { Search } from "../history";
 import { Blame } from "./blame";
+import { Deleted, useDeletion } from "./deletion";
 import { Events } from "./events";
 import { Logs } from "./logs";
 import { Summary } from "./summary";
@@ -23,11 +24,12 @@ const TABS = ["Summary", "YAML", "Events", "Logs", "History", "Blame", "Why"];
 
 export function ObjectView() {
   const { resource = "", namespace = "", name = "" } = useParams();
+  if (!resource || !name) return <Notice title="This link names no object" />;
   return <Resolved key={`${resource}/${namespace}/${name}`} of={{ resource, namespace, name }} />;
 }
 
 function Resolved({ of }: { of: Key }) {
-  const kind = useGet<Kind>("/reckon/v1/resource", { resource: of.resource, namespace: of.namespace }, false);
+  const kind = useKind(of.resource, of.namespace);
   return (
     <Loaded query={kind} what="the object">
       {(kind) => <Tabs kind={kind} of={{ ...of, resource: resourceOf(kind) }} />}
@@ -38,6 +40,8 @@ function Resolved({ of }: { of: Key }) {
 function Tabs({ kind, of }: { kind: Kind; of: Key }) {
   const { at, tab = "summary" } = useParams();
   const object = useObject(kind, of);
+  const isMissing = codeOf(object.error) === 404;
+  const deletion = useDeletion(of, isMissing);
   const judge = useJudge(of.namespace);
   const health = object.data && !object.error && judge(of, healthOf(kind.kind, object.data));
   return (
@@ -56,6 +60,7 @@ function Tabs({ kind, of }: { kind: Kind; of: Key }) {
           </Link>
         </div>
       </div>
+      {deletion && <Deleted of={of} deletion={deletion} isMissing={isMissing} />}
       <nav className="tabs" aria-label="Tabs">
         {TABS.filter((title) => title !== "Logs" || of.resource === "pods").map((title) => (
           <Link
@@ -74,12 +79,12 @@ function Tabs({ kind, of }: { kind: Kind; of: Key }) {
       {tab === "history" && <Search filter={{ ...of }} />}
       {tab === "blame" && <Blame of={of} />}
       {tab === "why" && <Why of={of} />}
-      {["summary", "yaml", "logs"].includes(tab) && (
+      {["summary", "yaml", "logs"].includes(tab) && !(isMissing && deletion) && (
         <Loaded query={object} what="the object">
           {(object) => (
             <>
               {tab === "summary" && <Summary kind={kind} object={object} />}
-              {tab === "yaml" && <Yaml object={object} />}
+              {tab === "yaml" && <Yaml of={of} object={object} />}
               {tab === "logs" && <Logs pod={object} />}
             </>
           )}

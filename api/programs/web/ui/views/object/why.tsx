@@ -1,7 +1,7 @@
 // Why an object is as it is at the slider's moment: its diagnosis, what it waits for, its node, and who caused it.
 
 import { keyText } from "../../api/kinds";
-import { useGet } from "../../api/queries";
+import { MASKED, useGet } from "../../api/queries";
 import type { Chain, Key, Scheduling } from "../../api/types";
 import { Advice, DiagnosisFacts, GitAdvice, Manager } from "../../components/diagnosis";
 import { ActorName, Badge } from "../../components/labels";
@@ -21,8 +21,8 @@ const NO_TRACE: Record<string, string> = {
 
 export function Why({ of }: { of: Key }) {
   const { at } = useParams();
-  // It takes a core of the server, so it does not follow the present.
-  const query = useGet<Chain>("/reckon/v1/why", { ...of, at, state: true, diagnose: true }, false);
+  // It takes a core of the server, so it does not follow each revision.
+  const query = useGet<Chain>("/reckon/v1/why", { ...of, at, state: true, diagnose: true, ...MASKED }, !at, { isCostly: true });
   return (
     <Loaded query={query} what="the explanation">
       {({ state, diagnosis, ...created }) => (

@@ -2,12 +2,14 @@
 
 import type { MouseEvent } from "react";
 import { isOutage, type Period } from "../../api/bands";
-import { useGet } from "../../api/queries";
+import { MASKED, useGet } from "../../api/queries";
 import type { Chain, HealthBand, Key } from "../../api/types";
 import { DiagnosisFacts } from "../../components/diagnosis";
 import { ObjectLink } from "../../components/link";
+import { Panel } from "../../components/panel";
 import { Loaded, Notice } from "../../components/states";
 import { duration, iso, visible, when } from "../../format";
+import { NO_CHANGE } from "../../state/change";
 import { setParams, useParams } from "../../state/location";
 
 /** A narrower period has no room for its length. */
@@ -47,7 +49,7 @@ export function Band({ band, periods, percent, follows }: Props) {
     const { span, start, end } = clicked(event) ?? last;
     // At its ends, the fault has not shown yet or is being repaired.
     const at = !span.to && follows ? "" : iso(Math.floor((start + end) / 2));
-    setParams({ of: band.key.resource, namespace: band.key.namespace, name: band.key.name, at, change: "" });
+    setParams({ of: band.key.resource, namespace: band.key.namespace, name: band.key.name, at, ...NO_CHANGE });
   };
   return (
     <button type="button" className="band" aria-label={label(last)} onClick={explain}>
@@ -72,17 +74,14 @@ export function Band({ band, periods, percent, follows }: Props) {
 
 export function Explanation({ of }: { of: Key }) {
   const { at } = useParams();
-  const query = useGet<Chain>("/reckon/v1/why", { ...of, at, diagnose: true }, !at);
+  const query = useGet<Chain>("/reckon/v1/why", { ...of, at, diagnose: true, ...MASKED }, !at);
   return (
-    <aside className="panel card" aria-label="Diagnosis">
-      <h2>
-        <ObjectLink of={of} />
-      </h2>
+    <Panel label="Diagnosis" title={<ObjectLink of={of} />} closes={{ of: "", namespace: "", name: "" }}>
       <Loaded query={query} what="the diagnosis">
         {({ diagnosis }) =>
           diagnosis ? <DiagnosisFacts of={diagnosis} subject={of} /> : <Notice title="It is not there at this moment" />
         }
       </Loaded>
-    </aside>
+    </Panel>
   );
 }

@@ -10,6 +10,7 @@ import { MARK_TYPES, type Mark } from "../../api/marks";
 import { Axis } from "../../components/axis";
 import { Gaps } from "../../components/gaps";
 import { ObjectLink } from "../../components/link";
+import { LongName } from "../../components/long-name";
 import { Notice } from "../../components/states";
 import { visible } from "../../format";
 import { useParams } from "../../state/location";
@@ -112,8 +113,16 @@ export function Chart({ lanes: all, range, partialBefore, onSelect }: Props) {
             return (
               <li key={lane.id} style={{ top, height: LANE_HEIGHT }} aria-label={visible(`${lane.kind} ${lane.name}`)}>
                 <div className="name">
-                  {lane.key ? <ObjectLink of={lane.key}>{lane.name}</ObjectLink> : <span>{visible(lane.name)}</span>}
-                  <small>{place(lane)}</small>
+                  {lane.key ? (
+                    <ObjectLink of={lane.key}>{lane.name}</ObjectLink>
+                  ) : (
+                    <span>
+                      <LongName text={lane.name} />
+                    </span>
+                  )}
+                  <small>
+                    <LongName text={place(lane)} />
+                  </small>
                 </div>
                 {lane.band && <Band band={lane.band} periods={lane.periods} percent={percent} follows={range.follows} />}
                 <Marks

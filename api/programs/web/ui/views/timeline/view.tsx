@@ -2,15 +2,19 @@
 
 import { useMemo, useState } from "react";
 import { isOutage, PERIOD_TYPES, useBands, withBands } from "../../api/bands";
-import { keyText } from "../../api/kinds";
+import { keyText, resourceOf, useKind } from "../../api/kinds";
 import { lanesOf, MARK_TYPES, type Mark } from "../../api/marks";
 import { useMarks } from "../../api/timeline";
 import { ChangePanel } from "../../components/change-panel";
-import { CheckField, KindField, SelectField, TextField } from "../../components/fields";
+import { CheckField, SelectField, TextField } from "../../components/fields";
+import { LongName } from "../../components/long-name";
+import { KindField, UserField } from "../../components/object-fields";
+import { FindField, hasName } from "../../components/row-filter";
 import { ACTS_MAX } from "../../components/slider";
 import { Failure, Loaded } from "../../components/states";
 import { NotSeen } from "../../components/unseen";
 import { clock, count, visible } from "../../format";
+import { changeParams } from "../../state/change";
 import { setParams, useParams } from "../../state/location";
 import { useRange, zoom } from "../../state/range";
 import { Explanation } from "./band";
@@ -25,7 +29,7 @@ const LANES: [string, string][] = [
 ];
 
 export function Timeline() {
-  const { ns, resource, user, labels, lanes: by, change, unwell, of, namespace = "", name } = useParams();
+  const { ns, resource, user, labels, lanes: by, change, unwell, find, of, namespace = "", name } = useParams();
   const range = useRange();
   const [steps, setSteps] = useState(1);
   const [neighbours, setNeighbours] = useState<Mark[]>([]);
@@ -39,12 +43,13 @@ export function Timeline() {
     return lanesOf([...unique.values()], by === "node" ? "node" : "workload");
   }, [actMarks, detailMarks, by]);
   const health = useBands(range);
+  const kind = useKind(resource, ns).data;
   const bands = health.data?.pages.flatMap((page) => page.items) ?? [];
   const all = withBands(marked, bands, range, ({ key }) => {
-    const isOfKind = (!resource || key.resource === resource) && (by !== "node" || key.resource === "nodes");
+    const isOfKind = (!resource || (!!kind && key.resource === resourceOf(kind))) && (by !== "node" || key.resource === "nodes");
     return isOfKind && !user && !labels;
   });
-  const lanes = unwell ? all.filter(({ periods }) => periods.some(isOutage)) : all;
+  const lanes = all.filter((lane) => hasName(lane.name, find) && (!unwell || lane.periods.some(isOutage)));
   const [actsFrom, detailsFrom] = [acts, details].map(({ query: { data } }) => {
     const from = data?.rest ? (data.reachedBack ?? range.end) : undefined;
     return from && from > range.start ? from : undefined;
@@ -52,7 +57,7 @@ export function Timeline() {
   const isLoading = acts.isLoadingOlder || details.isLoadingOlder;
   const select = (marks: Mark[]) => {
     setNeighbours(marks);
-    setParams({ change: marks[0]?.revision });
+    if (marks[0]) setParams(changeParams(marks[0].revision, marks[0].key));
   };
   return (
     <>
@@ -60,7 +65,8 @@ export function Timeline() {
         <h1>Timeline</h1>
         <SelectField label="Lanes" name="lanes" options={LANES} />
         <KindField />
-        <TextField label="User" name="user" />
+        <FindField />
+        <UserField />
         <TextField label="Labels" name="labels" placeholder="app=web" />
         <CheckField label="Only with outages" name="unwell" />
         <div className="actions">
@@ -152,9 +158,12 @@ function Neighbours({ marks }: { marks: Mark[] }) {
           type="button"
           key={revision}
           aria-current={String(revision) === change}
-          onClick={() => setParams({ change: revision })}
+          onClick={() => setParams(changeParams(revision, key))}
         >
-          <i className={`mark ${type}${byPerson ? " person" : ""}`} /> {visible(text)} <small>{keyText(key)}</small>
+          <i className={`mark ${type}${byPerson ? " person" : ""}`} /> <span title={visible(text)}>{visible(text)}</span>{" "}
+          <small>
+            <LongName text={keyText(key)} />
+          </small>
         </button>
       ))}
       {marks.length > NEIGHBOURS_MAX && <p className="muted">Zoom in to see the others.</p>}
