@@ -81,6 +81,10 @@ pub struct RestoreRequest {
     /// Reports the changes without making them.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub dry_run: bool,
+    /// The `confirmation` of the dry run that a person has read. The restore then stops before a write that this dry run did not have, or
+    /// whose object has been edited since. In a further dry run, the answers in `revert` and `revertUsers` do not cover such edits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<String>,
     /// Lets the reclaim policies delete the data of volumes whose claims the restore removes.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub delete_volume_data: bool,
@@ -192,6 +196,12 @@ pub struct RestoreResult {
     pub at: u64,
     /// Whether nothing was written.
     pub dry_run: bool,
+    /// For a dry run: the token that limits a later request to its writes. It has no digest of a value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<String>,
+    /// For a request with a `confirmation`: what differs from that dry run, among the objects that it would write or asks about.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed: Vec<RestoreNote>,
     /// The events that it wrote.
     pub revisions: Vec<u64>,
     /// The objects that it could not restore, and the claims that lack their data. Deprecated: read `notBack`.
@@ -230,8 +240,11 @@ pub struct RestoreResult {
     /// They are among the `warnings` too, and do not change the exit code.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<RestoreNote>,
-    /// Whether a conflict or harm without an answer stopped it.
+    /// Whether it stopped, for a conflict or harm without an answer, or before a write that was not confirmed.
     pub stopped: bool,
+    /// The harm that the request has accepted by naming its object. It is among the `warnings` too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accepted_harm: Vec<RestoreNote>,
     /// Why the result was not tried in a sandbox.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untried: Option<String>,

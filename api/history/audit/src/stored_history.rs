@@ -164,10 +164,15 @@ impl History for Stored {
     }
 
     fn accepted(&self, request: Uuid) -> Read<Option<Vec<u64>>> {
-        let outcomes = self
+        let mut outcomes = self
             .store
-            .outcomes_of(&[request].into(), 0)
+            .outcomes_among(&replica::proposal_id_ranges(&request.to_string()))
             .map_err(|error| past_error(error.into()))?;
+        // Any client may choose the id of another's request as its own Audit-Id.
+        if outcomes.keys().any(|id| id.uuid == request) {
+            outcomes.retain(|id, _| id.uuid == request);
+        }
+
         let events = outcomes.values().filter_map(|outcome| match outcome {
             Outcome::Accepted { last, .. } => Some(*last),
             Outcome::Rejected(_) => None,

@@ -13,6 +13,7 @@ use eventstore::{Key, View};
 use kinds::catalog::Catalog;
 use protocol::RestoreRequest;
 use restore_rules::Goal;
+use restore_rules::confirmation::withdraw_outdated_answers;
 use restore_rules::definitions::RestoreCatalog;
 use restore_rules::scope::Scope;
 use restore_rules::select::Selector;
@@ -31,6 +32,13 @@ pub(super) async fn of(
 ) -> Result<Goal, StatusError> {
     let store = call.replica().store();
     let reader = &stored_history::reader(call, &rights.viewer);
+    loop {
+        blocking(|| withdraw_outdated_answers(request, reader, rights))?;
+        if !rights.viewer.confirm().await {
+            break;
+        }
+    }
+
     let catalogs = call.api.catalogs();
     let mut catalog = RestoreCatalog::new(catalogs.base(), catalogs.definitions());
     let (mut past, source) = match blocking(|| upload::take(request, is_upload, &call.catalog))? {

@@ -19,9 +19,8 @@ use super::sink::Sink;
 use super::terminating::Wait;
 use restore_rules::notes::Notes;
 use restore_rules::reason::Class;
-use restore_rules::step::{Action, Step};
+use restore_rules::step::Step;
 use restore_rules::verdict::report::Report;
-use restore_rules::volumes::{CLAIMS, VOLUMES};
 use restore_rules::writes::Plan;
 
 use super::manifests::Mirrored;
@@ -39,10 +38,12 @@ use eventstore::{Key, Rejection, View};
 use eventstore_disk::ReadBudget;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use kinds::mask;
 use protocol::{RestoreLine, RestoreProgress, RestoreResult, to_line};
 use replica::{Draft, ProposeError};
 use seams::blocking;
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -166,7 +167,11 @@ pub async fn serve(
     }
     let mut end = restore.run().await?;
     end.items = Some(restore.take_items());
-    Ok(Reply::json(200, &end))
+    Ok(if restore.masks_secrets() {
+        Reply::json(200, &masked(&end))
+    } else {
+        Reply::json(200, &end)
+    })
 }
 
 /// A restore under way.
@@ -197,6 +202,7 @@ impl Restore {
     fn stream(mut self) -> Reply {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED_LINES);
         self.lines = Some(sender.clone());
+        let masks_secrets = self.masks_secrets();
         let task = async move {
             let last = match self.run().await {
                 Ok(end) => RestoreLine::Done(Box::new(end)),
@@ -208,8 +214,9 @@ impl Restore {
             drop(sender.send(last).await);
         };
         tokio::spawn(ReadBudget::current().scope(task).in_current_span());
-        let lines = futures::stream::unfold(receiver, |mut receiver| async {
+        let lines = futures::stream::unfold(receiver, move |mut receiver| async move {
             let line = match timeout(KEEPALIVE, receiver.recv()).await {
+                Ok(line) if masks_secrets => to_line(&masked(&line?)),
                 Ok(line) => to_line(&line?),
                 Err(_) => "\n".to_owned(),
             };
@@ -416,16 +423,10 @@ impl Restore {
                 }
                 Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => {
                     // Only a step that no other relies on can be left to the next plan.
-                    let is_independent = |step: &Step| {
-                        step.action != Action::Create
-                            && step.chosen_uid().is_none()
-                            && !step.swaps_claims
-                            && !matches!(&*step.key.resource, CLAIMS | VOLUMES)
-                    };
                     if self.run.goal.is_undo()
                         || !event
                             .iter()
-                            .any(|step| step.key == key && is_independent(step))
+                            .any(|step| step.key == key && step.is_independent())
                     {
                         return Ok(());
                     }
@@ -449,9 +450,17 @@ impl Restore {
         self.send(line).await;
     }
 
-    /// The items that are about to be sent. Their diffs show the values of Secrets.
+    fn masks_secrets(&self) -> bool {
+        self.call.query.flag("maskSecrets")
+    }
+
+    /// The items that are about to be sent. It records the reads of the Secrets whose values they show.
     fn take_items(&mut self) -> Vec<protocol::RestoreItem> {
         let items = std::mem::take(&mut self.report.items);
+        if self.masks_secrets() {
+            return items;
+        }
+
         let keys = items
             .iter()
             .filter(|item| !item.diff.is_empty())
@@ -526,6 +535,12 @@ impl Restore {
         );
         error
     }
+}
+
+fn masked(answer: &impl Serialize) -> Value {
+    let mut value = json!(answer);
+    mask::answer(&mut value);
+    value
 }
 
 fn numbers(revisions: &[u64]) -> String {

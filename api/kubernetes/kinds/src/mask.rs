@@ -2,8 +2,10 @@
 //!
 //! A kind names its sensitive fields in `Strategy::sensitive_fields`. `removed` masks the past values of the other kinds.
 
+mod answer;
 mod removed;
 
+pub use answer::{answer, any_object};
 pub use removed::RemovedValues;
 
 use crate::catalog::Catalog;

@@ -27,6 +27,7 @@ pub fn request(request: &RestoreRequest, first: &RestoreResult) -> RestoreReques
         at: String::new(),
         before: None,
         id: None,
+        confirmation: None,
         restart: false,
         dry_run: true,
         ..request.clone()

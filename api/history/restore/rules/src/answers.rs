@@ -6,6 +6,7 @@ use eventstore::{Key, Text};
 use protocol::RestoreRequest;
 use types::error::StatusError;
 
+use crate::confirmation::Token;
 use crate::reason::{Did, Reason};
 use past::Read;
 
@@ -20,6 +21,8 @@ pub enum Side {
 pub struct Answers {
     kept_users: BTreeSet<String>,
     reverted_users: BTreeSet<String>,
+    /// The newest revision that the questions about those users have shown.
+    shown_until: u64,
     pub reverted: BTreeSet<Key>,
     conflicts: Option<Side>,
     /// As `NAME` or `NAMESPACE/NAME`.
@@ -42,9 +45,12 @@ impl Answers {
             Some((false, true)) => Some(Side::Earlier),
             Some((false, false)) | None => None,
         };
+        // A real run stops before it writes over a later edit.
+        let asked_in = Token::of(request)?.filter(|_| request.dry_run);
         let answers = Self {
             kept_users: request.keep_users.iter().cloned().collect(),
             reverted_users: request.revert_users.iter().cloned().collect(),
+            shown_until: asked_in.map_or(u64::MAX, |it| it.revision),
             reverted: request.revert.iter().map(Key::from).collect(),
             conflicts,
             claims: request.replace_claims.iter().cloned().collect(),
@@ -78,8 +84,9 @@ impl Answers {
         }
     }
 
-    pub fn reverts_user(&self, user: &str) -> bool {
-        self.reverted_users.contains(user)
+    /// Whether the request reverts what this user did at this revision.
+    pub fn reverts_user(&self, user: &str, revision: u64) -> bool {
+        revision <= self.shown_until && self.reverted_users.contains(user)
     }
 
     pub fn reverts(&self, key: &Key) -> bool {
@@ -95,13 +102,13 @@ impl Answers {
         self.claims.contains(&full) || self.claims.contains(&*claim.name)
     }
 
-    /// For a conflict with the later changes of `users`. The narrowest answer counts.
-    pub fn of_conflict(&self, key: &Key, users: &BTreeSet<String>) -> Option<Side> {
+    /// For a conflict with the later changes of `users`, the last of which has the revision `newest`. The narrowest answer counts.
+    pub fn of_conflict(&self, key: &Key, users: &BTreeSet<String>, newest: u64) -> Option<Side> {
         if self.reverts(key) {
             Some(Side::Earlier)
         } else if !users.is_disjoint(&self.kept_users) {
             Some(Side::Present)
-        } else if !users.is_empty() && users.is_subset(&self.reverted_users) {
+        } else if !users.is_empty() && users.iter().all(|it| self.reverts_user(it, newest)) {
             Some(Side::Earlier)
         } else {
             self.conflicts
@@ -123,7 +130,7 @@ mod tests {
             ..RestoreRequest::default()
         };
         let answers = Answers::of(&request).ok().unwrap();
-        assert!(answers.keeps_user("kept-199999") && !answers.reverts_user("kept-199999"));
+        assert!(answers.keeps_user("kept-199999") && !answers.reverts_user("kept-199999", 1));
         request.revert_users.push("kept-199999".to_owned());
         let error = Answers::of(&request).err().unwrap();
         assert_eq!(

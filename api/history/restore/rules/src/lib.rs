@@ -3,10 +3,12 @@
 //! A [`Run`] passes five stages, each of which has a folder, returns its own type, and takes only earlier results:
 //! `select` finds the objects and their versions, `target` takes out what must stay, `writes` plans the rest, `pods` deals with the
 //! pods that carry the change, and `verdict` says whether each object is back. Every stage gives its `reason`s in one list of `notes`.
+//! A `confirmation` limits the writes to those of a dry run.
 
 mod adoption;
 mod answers;
 mod caller;
+pub mod confirmation;
 pub mod credentials;
 pub mod definitions;
 pub mod dependents;

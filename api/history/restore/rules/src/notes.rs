@@ -97,6 +97,23 @@ impl Note {
         }
     }
 
+    pub fn is_unconfirmed(&self) -> bool {
+        matches!(self.reason, Reason::Unconfirmed(_))
+    }
+
+    pub fn is_accepted_harm(&self) -> bool {
+        matches!(
+            self.reason,
+            Reason::Harm {
+                stance: Stance::Accepted,
+                ..
+            } | Reason::SecondWriter {
+                stance: Stance::Accepted,
+                ..
+            }
+        )
+    }
+
     pub fn is_open_conflict(&self) -> bool {
         matches!(self.question(), Some(Ask::Object(_, Obstacle::Conflict)))
     }
@@ -145,9 +162,9 @@ impl Notes {
         self.list.pop_if(|note| is_wanted(note))
     }
 
-    /// Whether an open question keeps the restore from writing anything but the protection of volumes.
+    /// Whether an open question or an unconfirmed write keeps the restore from writing anything but the protection of volumes.
     pub fn is_stopped(&self) -> bool {
-        self.iter().filter_map(Note::question).any(|ask| {
+        let stops = |ask: Ask| {
             matches!(
                 ask,
                 Ask::Object(
@@ -155,7 +172,9 @@ impl Notes {
                     Obstacle::Conflict | Obstacle::Harm | Obstacle::MissingClaim
                 ) | Ask::Manager(_)
             )
-        })
+        };
+        self.iter()
+            .any(|note| note.is_unconfirmed() || note.question().is_some_and(stops))
     }
 
     pub fn open_conflicts(&self) -> BTreeSet<Key> {

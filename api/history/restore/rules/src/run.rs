@@ -14,6 +14,7 @@ use types::error::StatusError;
 
 use crate::answers::Answers;
 use crate::caller::Caller;
+use crate::confirmation::{Confirmation, Next};
 use crate::goal::Goal;
 use crate::inputs::Context;
 use crate::live_state::LiveState;
@@ -36,6 +37,7 @@ pub struct Run {
     reader: Reader,
     table: LiveState,
     answers: Answers,
+    confirmation: Confirmation,
     /// What the sandbox has found.
     harm: Notes,
     /// The notes of the last plan for the objects, once it is the turn of the pods.
@@ -72,6 +74,7 @@ impl Run {
             notes: table.unknown_kinds().collect(),
             table,
             answers: Answers::of(&request)?,
+            confirmation: Confirmation::new(&request, goal.since, view.revision)?,
             harm: Notes::default(),
             objects: None,
             verdicts: Verdicts::default(),
@@ -134,6 +137,11 @@ impl Run {
             self.notes
                 .add(&key, Reason::Warning(Warning::WouldHaveFault(fault)));
         }
+    }
+
+    /// Takes over the writes of a rehearsal that the request's confirmation does not cover.
+    pub fn add_unconfirmed(&mut self, rehearsal: &Self) {
+        self.confirmation.add_findings(&rehearsal.confirmation);
     }
 
     /// Harm stops the run, unless the request reverts the object behind it by name.
@@ -230,7 +238,7 @@ impl Run {
         let inputs = &context.inputs(&selection.catalog, &target.past, &target.scope);
         let mut plan = writes::plan(inputs, &selection, &target, &notes)?;
         self.verdicts = Verdicts::default();
-        if plan.notes.is_stopped() {
+        if self.confirmation.check(inputs, &mut plan)? == Next::Stop {
             return writes::only_retain(inputs, plan);
         }
 
@@ -287,6 +295,8 @@ impl Run {
 
     /// After an event was applied.
     pub fn record(&mut self, event: Vec<Step>) {
+        self.confirmation.record(&event);
+
         let reported = event.into_iter().filter(|step| !step.is_silent);
         self.restored
             .extend(reported.map(|step| (step.key, step.action)));
@@ -330,9 +340,11 @@ impl Run {
             goal.at,
             goal.source.as_ref(),
         );
-        let mut result = render::result(&self.verdicts, &notes, &commands, caller);
+        let unconfirmed = self.confirmation.differences();
+        let mut result = render::result(&self.verdicts, &notes, &unconfirmed, &commands, caller);
         result.at = goal.at;
         result.dry_run = self.request.dry_run;
+        result.confirmation = result.dry_run.then(|| self.confirmation.token());
         result.source = goal.source.as_ref().map(Into::into);
 
         if let Some(undo) = &goal.selector.undo {

@@ -11,6 +11,8 @@ use protocol::{ChangeType, FieldChange, RestorePurpose};
 use serde_json::Value;
 use uuid::Uuid;
 
+use crate::volumes::{CLAIMS, VOLUMES};
+
 /// The last thing that a restore has done to each object.
 pub type Restored = BTreeMap<Key, Action>;
 
@@ -130,6 +132,14 @@ impl Step {
         })
     }
 
+    /// Whether no other step relies on it, so that the rest of its plan can be applied without it.
+    pub fn is_independent(&self) -> bool {
+        self.action != Action::Create
+            && self.chosen_uid().is_none()
+            && !self.swaps_claims
+            && !matches!(&*self.key.resource, CLAIMS | VOLUMES)
+    }
+
     /// Steps are applied in this order. Deletions come last, so that an interrupted restore has removed as little as possible.
     pub fn rank(&self) -> u8 {
         match (self.action, self.order) {
@@ -142,7 +152,7 @@ impl Step {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
     Create,
     Update,

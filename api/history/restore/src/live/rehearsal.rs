@@ -20,6 +20,7 @@ impl Restore {
         let mut rehearsal = self.copy_with(self.run.rehearsal()).await?;
         let last = rehearsal.plan_and_apply().await?;
         let found = rehearsal.find_harm(&last).await;
+        self.run.add_unconfirmed(&rehearsal.run);
         self.rights = rehearsal.rights;
         self.try_answers(&last).await?;
         match found {

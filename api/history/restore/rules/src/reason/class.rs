@@ -72,6 +72,7 @@ impl Reason {
             | Self::MirrorDoesNotDelete
             | Self::MirrorLacksContents
             | Self::HeldBack(_)
+            | Self::Unconfirmed(_)
             | Self::Exempt { is_named: true, .. } => Class::Skipped,
 
             Self::OwnerMissing(_)

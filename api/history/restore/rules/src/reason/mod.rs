@@ -8,6 +8,7 @@ use past::stale::{Command, Gap, NoRollout};
 
 use crate::hold::{Hold, SecondWriter};
 use crate::revocation::{Question, Revocation};
+use crate::step::Action;
 use crate::take_back::TakeBack;
 pub use class::Class;
 pub use warning::{
@@ -71,6 +72,8 @@ pub enum Reason {
     MirrorLacksContents,
     /// An earlier pass of the plan has found this reason, and the object is taken out.
     HeldBack(Box<Reason>),
+    /// It stops the run.
+    Unconfirmed(Unconfirmed),
 
     /// It is left out by design. That is a failure only if the request named the object.
     Exempt {
@@ -203,6 +206,20 @@ impl Reason {
                 | Self::ReportedBy { .. }
         )
     }
+}
+
+/// Why the dry run that a person has confirmed does not cover an object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unconfirmed {
+    Edited {
+        editors: Vec<String>,
+        /// That of the newest edit.
+        revision: u64,
+        is_creation: bool,
+    },
+    NotShown(Action),
+    /// Its changes since then are pruned, or beyond the bound of a walk.
+    HistoryUnread,
 }
 
 /// A deletion that is under way.

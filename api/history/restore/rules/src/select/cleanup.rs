@@ -130,7 +130,8 @@ impl Cleanup {
         returning.iter().for_each(|it| related.insert(it));
         let mut included = related.absorb(&mut others, |it| &it.object);
         included.extend(others.extract_if(.., |it| {
-            answers.reverts_live_state(&it.object.key) || answers.reverts_user(&it.user)
+            answers.reverts_live_state(&it.object.key)
+                || answers.reverts_user(&it.user, it.version.record.revision)
         }));
         Ok(Self { included, others })
     }

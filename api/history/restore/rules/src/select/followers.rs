@@ -95,7 +95,8 @@ fn deletions(inputs: &Inputs, known: &Cleanup) -> Read<Deletions> {
         };
 
         let program = inputs.programs.author(&deletion)?;
-        let stays_away = program.is_some_and(|user| !inputs.answers.reverts_user(&user))
+        let stays_away = program
+            .is_some_and(|user| !inputs.answers.reverts_user(&user, deletion.record.revision))
             && !inputs.is_named(&was.key)
             && known.included.iter().all(|it| it.object.key != was.key);
         if stays_away {

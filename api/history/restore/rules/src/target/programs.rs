@@ -165,7 +165,7 @@ fn replay(
         let author = inputs
             .programs
             .author(version)?
-            .filter(|user| !answers.reverts_user(user));
+            .filter(|user| !answers.reverts_user(user, version.record.revision));
         let author = author.filter(|_| {
             !cascade.contains(&version.record.revision) && caller.sees(&version.record.key)
         });

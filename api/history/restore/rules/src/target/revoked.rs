@@ -10,7 +10,7 @@ use past::{Read, Replacements, retained};
 use super::Adjustments;
 use crate::inputs::{Inputs, Pairs};
 use crate::reason::Reason;
-use crate::revocation::{Question, Revocation, remove_subjects};
+use crate::revocation::{Question, Revocation, Revoker, remove_subjects};
 use crate::revoked::{Evidence, RESOURCES, Search};
 
 /// One object whose earlier version would undo revocations.
@@ -88,7 +88,10 @@ fn find(inputs: &Inputs, pairs: &Pairs, replacements: &Replacements) -> Read<Vec
         };
 
         let mut revocations = search.find(earlier, is.as_ref())?;
-        revocations.retain(|it| !it.user().is_some_and(|it| inputs.answers.reverts_user(it)));
+        revocations.retain(|it| match &it.by {
+            Revoker::Person { user, revision } => !inputs.answers.reverts_user(user, *revision),
+            Revoker::Unnamed { .. } | Revoker::NotInHistory => true,
+        });
         if !revocations.is_empty() {
             withheld.push(withhold(earlier, is.as_ref(), revocations)?);
         }

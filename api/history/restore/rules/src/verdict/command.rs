@@ -33,6 +33,7 @@ impl<'a> Commands<'a> {
             at: String::new(),
             before: None,
             id: None,
+            confirmation: None,
             dry_run: false,
             wait_seconds: None,
             delete_volume_data: false,

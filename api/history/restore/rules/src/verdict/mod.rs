@@ -2,10 +2,11 @@
 //!
 //! A verdict starts as unchecked. Only `compare`, the final comparison with the cluster, makes it back. `recheck` looks for what an
 //! operator has deleted again, `render` makes the result, `command` and `report` its commands and items, `sentences` and `warnings`
-//! its words, `managers` those about Argo CD and Flux, and `revocations` those about revoked access.
+//! its words, `managers` those about Argo CD and Flux, `revocations` those about revoked access, and `confirmations` those about a dry run.
 
 mod command;
 mod compare;
+mod confirmations;
 mod managers;
 mod recheck;
 pub(crate) mod render;

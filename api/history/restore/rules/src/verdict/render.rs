@@ -15,10 +15,11 @@ use crate::reason::{Class, NotReplaced, Reason};
 /// Of one result. Each repeats the request twice. The objects of the others are still listed.
 const MAX_QUESTIONS: usize = 100;
 
-/// `notes` are those of the whole run, and `verdicts` have taken them in.
+/// `notes` are those of the whole run, and `verdicts` have taken them in. `unconfirmed` is what differs from the request's dry run.
 pub(crate) fn result(
     verdicts: &Verdicts,
     notes: &Notes,
+    unconfirmed: &[Note],
     commands: &Commands,
     caller: &dyn Caller,
 ) -> RestoreResult {
@@ -64,6 +65,8 @@ pub(crate) fn result(
     RestoreResult {
         exit_code: has_failed.into(),
         stopped: is_stopped,
+        unconfirmed: lists.shown(unconfirmed),
+        accepted_harm: lists.shown(notes.iter().filter(|it| it.is_accepted_harm())),
         not_back: lists.shown(not_back),
         kept: lists.of(&[
             Class::Chosen,
@@ -189,8 +192,14 @@ fn question_about_user(
         ),
         user: Some(user.to_owned()),
         objects,
-        yes: commands.again(|it| it.revert_users.push(user.to_owned())),
-        no: commands.again(|it| it.keep_users.push(user.to_owned())),
+        yes: commands.again(|it| {
+            it.revert_users.retain(|other| other != user);
+            it.revert_users.push(user.to_owned());
+        }),
+        no: commands.again(|it| {
+            it.revert_users.retain(|other| other != user);
+            it.keep_users.push(user.to_owned());
+        }),
         ..RestoreQuestion::default()
     }
 }

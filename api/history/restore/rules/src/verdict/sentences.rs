@@ -47,6 +47,7 @@ pub(super) fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         Reason::DeletedAfterStart { user, revision } => {
             format!("{user} deleted it at revision {revision}, after this command began")
         }
+        Reason::Unconfirmed(why) => super::confirmations::unconfirmed(why),
         Reason::NodeNotConnected => NODE_NOT_CONNECTED.to_owned(),
         Reason::TooManyChanges { bound } => format!(
             "it has changed more than {bound} times, so it is not known whether a program did; name it to restore it"

@@ -36,7 +36,7 @@ impl Planner<'_> {
             .inputs
             .programs
             .author(version)?
-            .filter(|user| !answers.reverts_user(user)))
+            .filter(|user| !answers.reverts_user(user, version.record.revision)))
     }
 
     /// Whether an existing object that differs from the past stays as it is. If so, it is listed.

@@ -100,7 +100,7 @@ pub(crate) fn plan(
     )))
 }
 
-/// In place of a plan that a question stops: retains the volumes of the claims that it, or its cure, would have brought back.
+/// In place of a plan that is stopped: retains the volumes of the claims that it, or its cure, would have brought back.
 pub(crate) fn only_retain(inputs: &Inputs, stopped: Plan) -> Result<Plan, StatusError> {
     let presumed = Presumed::unchanged(inputs.view);
     let mut findings = Findings::default();
@@ -116,10 +116,11 @@ pub(crate) fn only_retain(inputs: &Inputs, stopped: Plan) -> Result<Plan, Status
 
     let mut notes = stopped.notes;
     notes.retain(|note| {
-        matches!(
-            note.class(),
-            Class::Asked | Class::Chosen | Class::TakenBack
-        )
+        note.is_unconfirmed()
+            || matches!(
+                note.class(),
+                Class::Asked | Class::Chosen | Class::TakenBack
+            )
     });
     let mut planner = Planner::new(inputs, &presumed, notes, findings);
     planner.plan.steps = planner.retain_volumes(&[])?;

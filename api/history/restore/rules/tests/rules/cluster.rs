@@ -270,6 +270,12 @@ impl Cluster {
                 let history = self.history.clone();
                 return history.on_trial(|| self.line(&format!("run {rest}")));
             }
+            "preview" => {
+                let lines = self.line(&format!("try {{dryRun: true, {}", &rest[1..]));
+                let token = self.last.confirmation.clone().unwrap();
+                self.variables.insert("$token".to_owned(), token);
+                return lines;
+            }
             "yes" => return self.run(self.last.questions[0].yes.request.clone()),
             "no" => return self.run(self.last.questions[0].no.request.clone()),
             "afterwards" => {

@@ -9,6 +9,7 @@
 //! | `operation NAME` | `$NAME` becomes the id of the newest write's operation |
 //! | `run YAML`, `yes`, `no`, `cure`, `afterwards` | a request for the namespace `default`; the last result's first answer, its cures, or its command for after git |
 //! | `try YAML` | a `run` whose writes are forgotten afterwards |
+//! | `preview YAML` | a dry run, whose token becomes `$token` |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
 //! | `recover REVISION without-nodes` | the same with `--without-nodes` |
@@ -112,6 +113,7 @@ scripts!(
     keep_running,
     recovery_managers,
     answers,
+    confirmations,
     merging,
     pods,
     second_writers,

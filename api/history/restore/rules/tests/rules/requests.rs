@@ -8,6 +8,7 @@ use eventstore::Command;
 use past::{History, Moment, Read, Reader};
 use protocol::{RestoreRequest, UndoSelection};
 use recovery_rules as recovery;
+use restore_rules::confirmation::withdraw_outdated_answers;
 use restore_rules::hold::Hold;
 use restore_rules::scope::Scope;
 use restore_rules::select;
@@ -82,6 +83,7 @@ impl Cluster {
         };
         let result = &self.last;
         for (label, notes) in [
+            ("unconfirmed", &result.unconfirmed),
             ("conflict", &result.conflicts),
             ("left", &result.left),
             ("warning", &result.warnings),
@@ -128,8 +130,9 @@ impl Cluster {
         Reader::new(self.history.clone()).with_bounds(self.bounds)
     }
 
-    fn start(&mut self, request: RestoreRequest) -> Read<Run> {
+    fn start(&mut self, mut request: RestoreRequest) -> Read<Run> {
         let reader = self.reader();
+        withdraw_outdated_answers(&mut request, &reader, &self.caller)?;
         let view = reader.view();
         let (at, mut catalog) = (
             request.at.parse().unwrap_or(view.revision),

@@ -3,6 +3,7 @@
 mod admission;
 mod batches;
 mod checks;
+mod confirmation;
 mod definitions;
 mod hooks;
 mod jobs;

@@ -41,9 +41,10 @@ impl Inverter<'_> {
         later: impl IntoIterator<Item = &'v Version> + Clone,
         earlier: Earlier,
     ) -> bool {
-        let edits = later.clone().into_iter().filter(|it| it.is_edit());
-        let users = BTreeSet::from_iter(edits.filter_map(|it| Some(it.user()?.to_string())));
-        let side = match self.answers.of_conflict(key, &users) {
+        let edits = Vec::from_iter(later.clone().into_iter().filter(|it| it.is_edit()));
+        let users = BTreeSet::from_iter(edits.iter().filter_map(|it| Some(it.user()?.to_string())));
+        let newest = edits.iter().map(|it| it.record.revision).fold(0, u64::max);
+        let side = match self.answers.of_conflict(key, &users, newest) {
             Some(Side::Earlier)
                 if earlier == Earlier::AbsentForGood && !self.answers.reverts(key) =>
             {
