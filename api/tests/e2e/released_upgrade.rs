@@ -1,5 +1,6 @@
 //! A running cluster of the last release is upgraded one process at a time, and no pod restarts. The own API answers as that release did.
 
+mod confirmation;
 mod load;
 mod never_raised;
 mod page;

@@ -1,5 +1,7 @@
 //! `reckon restore` on a living cluster, as an operator types it: shown, done, seen by those who watch, and undone.
 
+mod confirmation;
+mod lost_answer;
 mod mistakes;
 mod revoked;
 mod terminal;

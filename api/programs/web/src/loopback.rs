@@ -18,9 +18,22 @@ const POSTS: [&str; 2] = [
     "/reckon/v1/restore",
     "/apis/authentication.k8s.io/v1/selfsubjectreviews",
 ];
-const OWN_READS: [&str; 12] = [
-    "blame", "changes", "diff", "effects", "faults", "health", "members", "objects", "resource",
-    "revision", "status", "why",
+const OWN_READS: &[&str] = &[
+    "blame",
+    "changes",
+    "diff",
+    "effects",
+    "faults",
+    "health",
+    "history",
+    "members",
+    "node-requests",
+    "objects",
+    "resource",
+    "revision",
+    "status",
+    "why",
+    "yaml",
 ];
 
 pub struct Guard {

@@ -16,6 +16,7 @@ pub mod members;
 pub mod networked;
 pub mod process;
 pub mod site;
+pub mod terminal;
 pub mod unwell;
 pub mod wait;
 pub mod writes;

@@ -14,14 +14,14 @@ use crate::harness::writes::Writes;
 const RELEASED_LEVEL: u64 = 10;
 
 /// Servers with empty disks, which have the certificates and the flags of `reckon up`.
-struct Servers {
+pub(super) struct Servers {
     running: [Option<Process>; 3],
     commands: [Vec<String>; 3],
-    cluster: Cluster,
+    pub cluster: Cluster,
 }
 
 impl Servers {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let cluster = Cluster::start(Options {
             agents: 0,
             simulated_nodes: 0,
@@ -40,7 +40,7 @@ impl Servers {
     }
 
     /// Stops the server first, if it runs.
-    fn start(&mut self, number: u16, program: &str, flags: &[&str]) {
+    pub fn start(&mut self, number: u16, program: &str, flags: &[&str]) {
         let index = usize::from(number - 1);
         if let Some(mut process) = self.running[index].take() {
             assert!(process.stop(Signal::SIGTERM).success());
@@ -52,7 +52,7 @@ impl Servers {
         self.running[index] = Some(self.cluster.start_member(&name, program, &command));
     }
 
-    fn replace(&mut self, number: u16, program: &str) {
+    pub fn replace(&mut self, number: u16, program: &str) {
         self.start(number, program, &[]);
         self.cluster.wait_until_serving(number);
     }

@@ -1,20 +1,7 @@
 //! What `reckon restore` shows to an operator: the question before deletions, masked Secrets, escaped text and the hint at `-n`.
 
-use std::process::{Command, Output};
-
-use crate::harness::cluster::{Cluster, reckon, run, said_by};
-
-/// Runs `reckon restore` on a pseudo-terminal, with util-linux's `script`, and types `input`.
-fn on_terminal(cluster: &Cluster, arguments: &str, input: &str) -> Output {
-    let mut script = Command::new("script");
-    let command = format!(r#""$RECKON" restore {arguments}"#);
-    script
-        .args(["--quiet", "--return", "--command", &command, "/dev/null"])
-        .env("SHELL", "/bin/sh")
-        .env("RECKON", reckon())
-        .env("KUBECONFIG", cluster.kubeconfig());
-    run(&mut script, input)
-}
+use crate::harness::cluster::{Cluster, said_by};
+use crate::harness::terminal::Terminal;
 
 #[test]
 #[ignore = "system"]
@@ -35,24 +22,26 @@ fn restore_asks_before_deleting_and_prints_safe_text() {
             .is_empty()
     };
 
-    // Flags, input, whether it asks, whether it restores. The first row leaves the object for the second.
-    for (flags, input, asks, restores) in [
-        ("", "\n", true, false),
-        ("", "y\n", true, true),
-        ("--yes", "", false, true),
+    // Flags, the answer if it asks, whether it restores. The first row leaves the object for the second.
+    for (flags, answer, restores) in [
+        ("", Some(""), false),
+        ("", Some("y"), true),
+        ("--yes", None, true),
     ] {
         if !exists() {
             cluster.kubectl(&["create", "configmap", "new"]);
         }
-        let output = on_terminal(&cluster, &format!("-n default --at {at} {flags}"), input);
-        let said = said_by(&output);
-        let asked =
-            said.contains("  configmaps/default/new\r\n") && said.contains("Continue? [y/N]");
-        assert_eq!(
-            (asked, output.status.success(), !exists()),
-            (asks, restores, restores),
-            "{said}"
-        );
+        let arguments = format!("restore -n default --at {at} {flags}");
+        let mut terminal = Terminal::start(&cluster, &arguments);
+        if let Some(answer) = answer {
+            let asked = terminal.question();
+            let is_named = asked.ends_with("  configmaps/default/new\r\nContinue? ");
+            assert!(is_named, "{asked}");
+            terminal.answer(answer);
+        }
+
+        let (has_succeeded, said) = terminal.end();
+        assert_eq!((has_succeeded, !exists()), (restores, restores), "{said}");
     }
 
     let patch =
@@ -72,10 +61,10 @@ fn restore_asks_before_deleting_and_prints_safe_text() {
         assert!(!said.contains('\u{1b}'), "{said}");
     }
     // A restore that deletes nothing does not ask.
-    let output = on_terminal(&cluster, &format!("secret/s --at {at}"), "");
-    let said = said_by(&output);
+    let terminal = Terminal::start(&cluster, &format!("restore secret/s --at {at}"));
+    let (has_succeeded, said) = terminal.end();
     assert!(
-        output.status.success() && said.contains("secrets/default/s reverted"),
+        has_succeeded && said.contains("secrets/default/s reverted"),
         "{said}"
     );
     assert!(

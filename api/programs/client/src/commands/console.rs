@@ -19,18 +19,20 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use uuid::Uuid;
 use web::Site;
 use web::loopback::{Guard, status};
 
 use crate::connection::Connection;
 use crate::output;
-use crate::rest::{Client, RequestError, ResponseBody};
+use crate::rest::{AUDIT_ID, Client, RequestError, ResponseBody};
 use crate::signal::shutdown_signal;
 
 /// The same for everyone, so that a link works for a colleague who also runs this command.
 const DEFAULT_PORT: u16 = 6480;
 const CONNECTIONS_MAX: usize = 128;
-const BODY_BYTES_MAX: usize = 64 << 10;
+/// As on a server. A confirmation grows with the objects of its restore.
+const BODY_BYTES_MAX: usize = 3 << 20;
 /// A connection that sends no request for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -146,13 +148,15 @@ impl Proxy {
             let message = "failed to read the request's body, or it is too large";
             return Err(status(StatusCode::BAD_REQUEST, message).into());
         };
-        // Of the browser's headers only Accept is passed on, so it cannot impersonate or upgrade.
+        // Of the browser's headers only Accept and Audit-Id are passed on, so it cannot impersonate or upgrade.
+        let audit_id = parts.headers.get(AUDIT_ID);
+        let audit_id = audit_id.and_then(|it| Uuid::try_parse_ascii(it.as_bytes()).ok());
         let accept = parts.headers.get(header::ACCEPT).map(HeaderValue::to_str);
         let accept = accept.and_then(Result::ok).unwrap_or("application/json");
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
         let relayed = self
             .client
-            .relay(&parts.method, path, accept, body.to_bytes());
+            .relay(&parts.method, path, accept, audit_id, body.to_bytes());
         let mut response = relayed.await.map_err(|error| match error {
             RequestError::Rejected {
                 code: StatusCode::UNAUTHORIZED,

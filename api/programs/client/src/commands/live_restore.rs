@@ -12,6 +12,7 @@ use crate::signal::shutdown_signal;
 
 mod answers;
 mod confirm;
+mod lost_answer;
 mod manifests;
 mod source;
 mod stream;
@@ -85,25 +86,33 @@ pub async fn run(
     }
     let must_ask = !flags.yes && !request.dry_run && crate::input::consent::is_interactive();
     let mut stop = std::pin::pin!(shutdown_signal()?);
-    if must_ask {
-        let (is_confirmed, code) = tokio::select! {
-            answer = confirm::plan(client, &mut request, home) => (answer?, ExitCode::FAILURE),
-            () = &mut stop => (false, ExitCode::from(INTERRUPTED)),
-        };
-        if !is_confirmed {
-            output::eprint_line("Cancelled: nothing was changed.");
-            return Ok(code);
+    let mut dialogue = confirm::Dialogue::new(home);
+    let (restore, mut answer) = loop {
+        if must_ask {
+            let (is_confirmed, code) = tokio::select! {
+                answer = dialogue.confirm(client, &mut request) => (answer?, ExitCode::FAILURE),
+                () = &mut stop => (false, ExitCode::from(INTERRUPTED)),
+            };
+            if !is_confirmed {
+                output::eprint_line(dialogue.cancellation());
+                return Ok(code);
+            }
         }
-    }
-    let mut restore = stream::Restore::new(request);
-    let answer = tokio::select! {
-        answer = restore.run(client) => Some(answer?),
-        () = &mut stop => None,
+
+        let mut restore = stream::Restore::new(request.clone());
+        let answer = tokio::select! {
+            answer = restore.run(client) => Some(answer?),
+            () = &mut stop => None,
+        };
+        let Some(answer) = answer else {
+            output::eprint_line(&format!("Interrupted: {}.", restore.so_far()));
+            return Ok(ExitCode::from(INTERRUPTED));
+        };
+        if !dialogue.must_repeat(&request, &answer)? {
+            break (restore, answer);
+        }
     };
-    let Some(mut answer) = answer else {
-        output::eprint_line(&format!("Interrupted: {}.", restore.so_far()));
-        return Ok(ExitCode::from(INTERRUPTED));
-    };
+
     let awaited = flags
         .wait
         .map(|limit_s| (limit_s, protocol::RestoreResult::clone(&answer)));

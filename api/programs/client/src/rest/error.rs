@@ -4,6 +4,10 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 use thiserror::Error;
 
+/// How a server of 0.6 refuses a restore that has a confirmation, and the reason that such an error gets here.
+const UNKNOWN_CONFIRMATION: &str = "invalid restore request: unknown field `confirmation`";
+const CONFIRMATION_NOT_SUPPORTED: &str = "ConfirmationNotSupported";
+
 #[derive(Debug, Error)]
 pub enum RequestError {
     #[error("{server} ({url}) {}: {reason}", if *.connected { "did not respond" } else { "is unreachable" })]
@@ -61,6 +65,15 @@ impl RequestError {
             let message = text("message").unwrap_or_default();
             return Self::Diverged { message };
         }
+        if text("message").is_some_and(|it| it.starts_with(UNKNOWN_CONFIRMATION)) {
+            return Self::Rejected {
+                code,
+                cause: None,
+                reason: CONFIRMATION_NOT_SUPPORTED.to_owned(),
+                message: "a server of 0.6 cannot hold a restore to its dry run, and no newer one is in reach; try again".to_owned(),
+            };
+        }
+
         Self::Rejected {
             code,
             cause: cause.map(str::to_owned),
@@ -97,9 +110,15 @@ impl RequestError {
         matches!(self, Self::Rejected { cause: Some(cause), .. } if cause == "ResourceVersionTooLarge")
     }
 
+    /// Whether the server did nothing, because it is too old for a restore's confirmation.
+    pub fn refuses_confirmation(&self) -> bool {
+        matches!(self, Self::Rejected { reason, .. } if reason == CONFIRMATION_NOT_SUPPORTED)
+    }
+
     /// Whether to try the next server.
     pub(super) fn should_fail_over(&self, kind: RequestKind) -> bool {
         match (self, kind) {
+            _ if self.refuses_confirmation() => true,
             (Self::Diverged { .. }, _) => true,
             (Self::Unreachable { .. }, RequestKind::Idempotent) => true,
             (Self::Unreachable { connected, .. }, RequestKind::NonIdempotent) => !connected,

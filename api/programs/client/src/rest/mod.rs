@@ -27,6 +27,7 @@ use protocol::Status;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use uuid::Uuid;
 
 use crate::kubeconfig::{self, ALIAS, Kubeconfig};
 use identity::Identity;
@@ -34,7 +35,7 @@ use identity::Identity;
 pub use body::ResponseBody;
 pub use error::{RequestError, RequestKind};
 pub use lines::Lines;
-pub use server::Server;
+pub use server::{AUDIT_ID, Server};
 
 pub struct Client {
     /// The chosen context's server comes first.
@@ -265,11 +266,13 @@ impl Client {
         method: &Method,
         path: &'a str,
         accept: &'a str,
+        audit_id: Option<Uuid>,
         body: Bytes,
     ) -> Result<Response<ResponseBody>, RequestError> {
         self.with_failover(RequestKind::of(method), |server| {
-            let sent = server.exchange_as(method.clone(), path, accept, body.clone());
-            sent.boxed()
+            let server = server.with_audit_id(audit_id);
+            let (method, body) = (method.clone(), body.clone());
+            async move { server.exchange_as(method, path, accept, body).await }.boxed()
         })
         .await
     }

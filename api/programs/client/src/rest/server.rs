@@ -15,6 +15,7 @@ use kube::Config;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
+use uuid::Uuid;
 
 use super::body::ResponseBody;
 use super::error::{RequestError, RequestKind};
@@ -32,6 +33,7 @@ const SMALL_BODY_BYTES: usize = 16 << 10;
 /// A server whose failure took this long is tried last from then on. A quicker failure costs little to repeat.
 const SLOW_FAILURE: Duration = Duration::from_secs(1);
 
+pub const AUDIT_ID: &str = "audit-id";
 pub(super) const FROZEN: &str = "it is silent while another server answers";
 
 #[derive(Clone)]
@@ -40,6 +42,7 @@ pub struct Server {
     pub(super) timeout: Duration,
     pub(super) liveness: Liveness,
     transport: Transport,
+    audit_id: Option<Uuid>,
 }
 
 impl Server {
@@ -56,7 +59,17 @@ impl Server {
             timeout: RESPONSE_TIMEOUT,
             liveness: Liveness::new(transport.clone()),
             transport,
+            audit_id: None,
         })
+    }
+
+    /// The same server, for a request whose outcome can be looked up by this id if its answer is lost.
+    #[must_use]
+    pub fn with_audit_id(&self, audit_id: Option<Uuid>) -> Self {
+        Self {
+            audit_id,
+            ..self.clone()
+        }
     }
 
     /// From now on, a request fails if this server is silent while one of `servers` answers.
@@ -191,6 +204,11 @@ impl Server {
             Method::POST | Method::DELETE => head.header(CONTENT_TYPE, "application/json"),
             _ => head,
         };
+        let head = match self.audit_id {
+            Some(id) => head.header(AUDIT_ID, id.to_string()),
+            None => head,
+        };
+
         let answer = self.response(head, path, body).await?;
         super::warnings::print(answer.headers());
         if answer.status().is_success() {

@@ -1,71 +1,102 @@
 //! Asks the operator the questions of a restore's dry run, whether to restart pods, and whether to go on with its deletions and with
-//! changes in other namespaces.
+//! changes in other namespaces. After any question, the request carries the token of the dry run that it was about.
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, bail};
-use protocol::{ChangeType, RestorePurpose, RestoreRequest, RestoreResult};
+use anyhow::Result;
+use protocol::{
+    ChangeType, Received, RestorePurpose, RestoreQuestion, RestoreRequest, RestoreResult,
+};
 
 use super::stream::Restore;
 use crate::commands::event_text::key;
+use crate::commands::secret_mask::masked;
 use crate::input::consent::ask;
 use crate::output;
 use crate::rest::Client;
 
-/// Objects that are created while the question is open would be deleted too, so it is asked again, at most this often.
-const MAX_QUESTIONS: usize = 5;
+/// A restore that has stopped is shown and confirmed again, at most this often.
+const MAX_REPEATS: usize = 5;
 
-/// True if the restore deletes nothing, or the operator has agreed to each deletion. Pins `request` to the revision that was shown.
-pub async fn plan(
-    client: &Client,
-    request: &mut RestoreRequest,
-    home: Option<&str>,
-) -> Result<bool> {
-    let mut agreed = BTreeSet::new();
-    for question in 0.. {
+pub struct Dialogue<'a> {
+    /// Changes outside this namespace need a confirmation.
+    home: Option<&'a str>,
+    repeats: usize,
+    /// Whether the last dry run was stopped itself, by a question that no answer removes.
+    was_stopped: bool,
+    has_written: bool,
+}
+
+impl<'a> Dialogue<'a> {
+    pub fn new(home: Option<&'a str>) -> Self {
+        Self {
+            home,
+            repeats: 0,
+            was_stopped: false,
+            has_written: false,
+        }
+    }
+
+    /// Whether the operator agrees, or need not be asked. Pins `request` to the dry run that was shown.
+    pub async fn confirm(&mut self, client: &Client, request: &mut RestoreRequest) -> Result<bool> {
         let plan = answered(client, request).await?;
         if plan.manifests.is_some() {
-            break;
+            return Ok(true);
         }
         (request.at, request.before) = (plan.at.to_string(), None);
-        if question == 0 && !may_leave(&plan, home).await? {
-            return Ok(false);
+        self.was_stopped = plan.stopped;
+
+        let mut notices = Vec::new();
+        if self.repeats == 0 {
+            notices.extend(outside(&plan, self.home));
+            notices.extend(deletions(request, &plan));
+        } else if plan.items.iter().flatten().next().is_some() {
+            notices.push(summary(request, &plan)?);
         }
-        let mut lines = deleted(&plan);
-        lines.retain(|line| !agreed.contains(line));
-        if lines.is_empty() {
-            break;
+        if request.confirmation.is_some() || !notices.is_empty() {
+            request.confirmation.clone_from(&plan.confirmation);
         }
-        if question == MAX_QUESTIONS {
-            bail!(
-                "objects that the restore would delete keep being created; stop what creates them, or use --yes"
-            );
+
+        for notice in notices {
+            if !may_continue(&notice).await? {
+                return Ok(false);
+            }
         }
-        let which = match question {
-            0 => "these objects",
-            _ => "these objects too, which were created in the meantime",
-        };
-        let action = match request.undo {
-            Some(_) => "The undo".to_owned(),
-            None => format!("Restoring revision {}", plan.at),
-        };
-        output::eprint_line(&format!(
-            "{action} deletes {which}:\n  {}",
-            lines.join("\n  ")
-        ));
-        if !ask("Continue?").await? {
-            return Ok(false);
-        }
-        agreed.extend(lines);
+        Ok(true)
     }
-    Ok(true)
+
+    /// Whether the restore has stopped for something that its dry run did not show. If so, that is printed, with what was written.
+    pub fn must_repeat(
+        &mut self,
+        request: &RestoreRequest,
+        answer: &Received<RestoreResult>,
+    ) -> Result<bool> {
+        let is_news = answer.stopped && request.confirmation.is_some() && !self.was_stopped;
+        if !is_news || self.repeats == MAX_REPEATS {
+            return Ok(false);
+        }
+
+        self.repeats += 1;
+        self.has_written |= !answer.revisions.is_empty();
+        output::eprint_line(&summary(request, answer)?);
+        output::eprint_line("The cluster has changed since the dry run, so here is a new one.");
+        Ok(true)
+    }
+
+    pub fn cancellation(&self) -> &'static str {
+        if self.has_written {
+            "Cancelled: nothing more was changed."
+        } else {
+            "Cancelled: nothing was changed."
+        }
+    }
 }
 
 /// The first dry run without a question. The answers are added to `request`.
 pub async fn answered(
     client: &Client,
     request: &mut RestoreRequest,
-) -> Result<protocol::Received<RestoreResult>> {
+) -> Result<Received<RestoreResult>> {
     let mut asked = BTreeSet::new();
     loop {
         let plan = Restore::new(RestoreRequest {
@@ -74,13 +105,17 @@ pub async fn answered(
         })
         .run(client)
         .await?;
-        let open = Vec::from_iter(
-            plan.questions
-                .iter()
-                .filter(|it| asked.insert(it.text.clone())),
-        );
-        if open.is_empty() {
-            if plan.restart.is_none() || request.restart || !offer_restart(&plan).await? {
+
+        let is_open = |it: &&RestoreQuestion| asked.insert(it.text.clone()) || is_edited(it, &plan);
+        let open = Vec::from_iter(plan.questions.iter().filter(is_open));
+        let offers_restart = open.is_empty() && plan.restart.is_some() && !request.restart;
+        if open.is_empty() && !offers_restart {
+            return Ok(plan);
+        }
+
+        request.confirmation.clone_from(&plan.confirmation);
+        if offers_restart {
+            if !offer_restart(&plan).await? {
                 return Ok(plan);
             }
             request.restart = true;
@@ -90,26 +125,39 @@ pub async fn answered(
             lines.iter().for_each(|line| output::eprint_line(line));
         }
         for question in open {
-            let notes = super::text::notes("", &question.objects);
-            let lines = notes
-                .into_iter()
-                .chain(super::text::conflict_diff(question));
-            lines.for_each(|line| output::eprint_line(&format!("  {line}")));
-            if ask(&output::escape(&question.text)).await? {
-                request.revert_users.extend(question.user.clone());
-                request.revert.extend(question.object.clone());
-                request.revert.extend(question.keys.clone());
-            } else {
-                request.keep_users.extend(question.user.clone());
-                request
-                    .revert
-                    .retain(|key| Some(key) != question.object.as_ref());
-                request.revert.retain(|key| !question.keys.contains(key));
-                request.keep.extend(question.object.clone());
-                request.keep.extend(question.keys.clone());
-            }
+            answer(question, request).await?;
         }
     }
+}
+
+/// Whether one of the question's objects has changed since the dry run before, so that an earlier answer no longer holds.
+fn is_edited(question: &RestoreQuestion, plan: &RestoreResult) -> bool {
+    let edited = BTreeSet::from_iter(plan.unconfirmed.iter().map(|it| &it.key));
+    question.objects.iter().any(|it| edited.contains(&it.key))
+}
+
+/// Asks, and puts the answer into `request`, in place of an earlier one.
+async fn answer(question: &RestoreQuestion, request: &mut RestoreRequest) -> Result<()> {
+    let notes = super::text::notes("", &question.objects);
+    let lines = notes
+        .into_iter()
+        .chain(super::text::conflict_diff(question));
+    lines.for_each(|line| output::eprint_line(&format!("  {line}")));
+    let is_yes = ask(&output::escape(&question.text)).await?;
+
+    let objects = Vec::from_iter(question.object.iter().chain(&question.keys).cloned());
+    let is_other = |user: &String| Some(user) != question.user.as_ref();
+    request.revert.retain(|it| !objects.contains(it));
+    request.revert_users.retain(is_other);
+
+    if is_yes {
+        request.revert.extend(objects);
+        request.revert_users.extend(question.user.clone());
+    } else {
+        request.keep.extend(objects);
+        request.keep_users.extend(question.user.clone());
+    }
+    Ok(())
 }
 
 async fn offer_restart(plan: &RestoreResult) -> Result<bool> {
@@ -119,24 +167,56 @@ async fn offer_restart(plan: &RestoreResult) -> Result<bool> {
     ask("These pods would go on carrying the change. Restart their workloads?").await
 }
 
+async fn may_continue(notice: &str) -> Result<bool> {
+    output::eprint_line(notice);
+    ask("Continue?").await
+}
+
 /// Whether the plan stays in the namespace `home`, or the operator lets it go beyond.
 pub async fn may_leave(plan: &RestoreResult, home: Option<&str>) -> Result<bool> {
-    let Some(home) = home else {
-        return Ok(true);
-    };
+    match outside(plan, home) {
+        Some(notice) => may_continue(&notice).await,
+        None => Ok(true),
+    }
+}
+
+/// A result without the commands that it offers, because the dialogue asks instead.
+fn summary(request: &RestoreRequest, result: &Received<RestoreResult>) -> Result<String> {
+    let mut shown = masked(result)?;
+    shown.questions.clear();
+    shown.cures.clear();
+    shown.restart = None;
+
+    let text = super::text::render(request, &shown, None);
+    Ok(text.trim_end().to_owned())
+}
+
+/// Names the objects that the plan changes outside the namespace `home`.
+fn outside(plan: &RestoreResult, home: Option<&str>) -> Option<String> {
+    let home = home?;
     let items = plan.items.iter().flatten();
     let outside = items
         .filter(|item| item.key.namespace != home && item.purpose != Some(RestorePurpose::Retain));
     let outside = Vec::from_iter(BTreeSet::from_iter(outside.map(|item| key(&item.key))));
-    if outside.is_empty() {
-        return Ok(true);
-    }
-    output::eprint_line(&format!(
-        "The undo changes these objects outside the context's namespace, {0}; '-n {0}' leaves them:\n  {1}",
-        output::escape(home),
-        outside.join("\n  ")
-    ));
-    ask("Continue?").await
+
+    (!outside.is_empty()).then(|| {
+        format!(
+            "The undo changes these objects outside the context's namespace, {0}; '-n {0}' leaves them:\n  {1}",
+            output::escape(home),
+            outside.join("\n  ")
+        )
+    })
+}
+
+/// Names the objects that the plan deletes.
+fn deletions(request: &RestoreRequest, plan: &RestoreResult) -> Option<String> {
+    let lines = deleted(plan);
+    let action = match request.undo {
+        Some(_) => "The undo".to_owned(),
+        None => format!("Restoring revision {}", plan.at),
+    };
+    (!lines.is_empty())
+        .then(|| format!("{action} deletes these objects:\n  {}", lines.join("\n  ")))
 }
 
 /// One line for each object that the plan deletes.

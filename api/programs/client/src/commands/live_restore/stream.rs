@@ -1,18 +1,22 @@
 //! Sends a restore request and follows its progress. If the stream breaks, the next server resumes the restore by its id.
+//!
+//! A request whose first line is lost is never sent again. It is resumed if it turns out to have written something.
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use http::{Method, StatusCode};
 use indicatif::{ProgressBar, ProgressStyle};
 use protocol::{
     Received, RestoreItem, RestoreLine, RestoreProgress, RestoreRequest, RestoreResult, to_json,
 };
 use tokio::time::sleep;
+use uuid::Uuid;
 
+use super::lost_answer;
 use crate::commands::resource::escape;
 use crate::output;
-use crate::rest::{Client, Lines, RequestError, RequestKind, Server};
+use crate::rest::{Client, Lines, RequestError, Server};
 
 /// Rounds of all servers in which nothing more was done, and the pause between two: an election, or a server that is started again.
 const ROUNDS_MAX: usize = 30;
@@ -23,10 +27,13 @@ type Item = Received<RestoreItem>;
 /// What is known of it so far.
 pub struct Restore {
     asked: RestoreRequest,
+    audit_id: Uuid,
     /// A server has been asked, and what it did about it is not known.
     is_asked: bool,
     /// The last line.
     progress: Option<RestoreProgress<Item>>,
+    /// The revisions that a lookup has found, after the first line was lost.
+    looked_up: Vec<u64>,
     items: Vec<Item>,
     bar: ProgressBar,
 }
@@ -37,8 +44,10 @@ impl Restore {
         let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
         Self {
             asked,
+            audit_id: Uuid::new_v4(),
             is_asked: false,
             progress: None,
+            looked_up: Vec::new(),
             items: Vec::new(),
             bar: ProgressBar::new(0).with_style(style),
         }
@@ -66,11 +75,20 @@ impl Restore {
                         self.bar.finish_and_clear();
                         return Ok(answer);
                     }
-                    Err(failure) if !self.may_go_on(&failure) => {
-                        self.bar.finish_and_clear();
-                        return Err(failure.with_outcome(self.kind()).into());
+                    Err(failure) if self.may_go_on(&failure) => {
+                        earlier_error = Some(failure.or_earlier(earlier_error));
                     }
-                    Err(failure) => earlier_error = Some(failure.or_earlier(earlier_error)),
+                    Err(failure) if self.is_asked && !self.has_begun() && !self.asked.dry_run => {
+                        self.look_up(client, &failure).await?;
+                        earlier_error = Some(failure);
+                    }
+                    Err(failure) => {
+                        self.bar.finish_and_clear();
+                        return match self.asked.id {
+                            Some(_) => Err(failure).with_context(|| self.so_far()),
+                            None => Err(failure.into()),
+                        };
+                    }
                 }
                 if self.revisions().len() > before {
                     rounds = 0;
@@ -91,24 +109,47 @@ impl Restore {
 
     /// What is done and how to go on, for who reads nothing else of it.
     pub fn so_far(&self) -> String {
-        let progress = match &self.progress {
-            Some(progress) if !self.asked.dry_run => progress,
-            None if self.is_asked && !self.asked.dry_run => {
-                return "the restore may be in progress or complete. Run the same command to resume it"
-                    .to_owned();
+        if self.asked.dry_run || !self.is_asked {
+            return "nothing was changed".to_owned();
+        }
+
+        let revisions = Vec::from_iter(self.revisions().iter().map(u64::to_string)).join(", ");
+        let known = match &self.progress {
+            Some(_) if revisions.is_empty() => {
+                "nothing has been restored yet, but the step in progress may still complete"
+                    .to_owned()
             }
-            _ => return "nothing was changed".to_owned(),
+            Some(RestoreProgress { done, of, .. }) => format!(
+                "{done} of {of} objects were restored, in revision {revisions}; the step in progress may still complete"
+            ),
+            None if revisions.is_empty() => "the outcome is unknown".to_owned(),
+            None => format!("revision {revisions} was written, and more may be left to do"),
         };
-        let RestoreProgress { id, done, of, .. } = progress;
-        let revisions = Vec::from_iter(progress.revisions.iter().map(u64::to_string)).join(", ");
-        let done = if revisions.is_empty() {
-            "nothing has been restored yet".to_owned()
-        } else {
-            format!("{done} of {of} objects were restored, in revision {revisions}")
+        let id = self.progress.as_ref().map_or(self.audit_id, |it| it.id);
+        format!("{known} (check with 'reckon history --id {id}'). Run the same command to resume")
+    }
+
+    /// After an answer was lost before its first line. Returns if the restore has begun, and can be resumed.
+    async fn look_up(&mut self, client: &Client, failure: &RequestError) -> Result<()> {
+        let limit_s = lost_answer::REQUEST_TIMEOUT.as_secs();
+        output::eprint_line(&output::escape(&format!(
+            "The outcome is unknown, because {failure}. Looking for the request {} for up to {limit_s} s...",
+            self.audit_id
+        )));
+
+        let namespace = self.asked.namespace.clone().unwrap_or_default();
+        let found = lost_answer::revisions(client, self.audit_id, &namespace).await;
+        self.looked_up = found.with_context(|| self.so_far())?;
+        let Some(first) = self.looked_up.first() else {
+            bail!(
+                "nothing was written: the cluster has no record of the request after {limit_s} s. Run the command again"
+            );
         };
-        format!(
-            "{done}; the step in progress may still complete (check with 'reckon history --id {id}'). Run the same command to resume"
-        )
+
+        let id = lost_answer::restore_id(client, *first, &namespace).await;
+        let id = id.with_context(|| self.so_far())?;
+        self.asked.id = Some(id.with_context(|| self.so_far())?);
+        Ok(())
     }
 
     fn announce_wait(&self, keys: &[String]) {
@@ -121,25 +162,19 @@ impl Restore {
         self.bar.suspend(|| output::eprint_line(&line));
     }
 
-    fn kind(&self) -> RequestKind {
-        if self.asked.dry_run {
-            RequestKind::Idempotent
-        } else {
-            RequestKind::NonIdempotent
-        }
-    }
-
     fn has_begun(&self) -> bool {
-        self.progress.is_some()
+        self.progress.is_some() || !self.looked_up.is_empty()
     }
 
     fn revisions(&self) -> &[u64] {
-        self.progress.as_ref().map_or(&[], |it| &it.revisions)
+        let told = self.progress.as_ref().map(|it| &it.revisions);
+        told.unwrap_or(&self.looked_up)
     }
 
     /// Whether another server, or the same one a moment later, may do what this one did not.
     fn may_go_on(&self, failure: &RequestError) -> bool {
         match failure {
+            _ if failure.refuses_confirmation() => true,
             RequestError::Diverged { .. } => true,
             RequestError::Unreachable { connected, .. } => {
                 self.has_begun() || self.asked.dry_run || !connected
@@ -170,6 +205,7 @@ impl Restore {
         let path = format!("{path}&namespace={namespace}");
         let body = to_json(&self.asked).into();
         let was_asked = std::mem::replace(&mut self.is_asked, true);
+        let server = &server.with_audit_id(Some(self.audit_id));
         let answer = server.exchange(Method::POST, &path, body).await;
         let answer = answer.inspect_err(|failure| {
             let did_nothing = match failure {
@@ -184,7 +220,11 @@ impl Restore {
         while let Some(mut line) = lines.next::<Received<RestoreLine<Item>>>().await? {
             let mut progress = match &mut *line {
                 RestoreLine::Progress(progress) => std::mem::take(progress),
-                RestoreLine::Failed { error } => return Err(RequestError::from_stream(error)),
+                RestoreLine::Failed { error } => {
+                    // A first line comes before any write.
+                    self.is_asked = self.has_begun();
+                    return Err(RequestError::from_stream(error));
+                }
                 RestoreLine::Done(_) => {
                     let result = line.with_items(&self.items);
                     return result.map_err(|error| server.invalid_response(error));
@@ -219,7 +259,7 @@ mod tests {
         for (is_asked, dry_run, says) in [
             (false, false, "nothing was changed"),
             (true, true, "nothing was changed"),
-            (true, false, "may be in progress or complete"),
+            (true, false, "the outcome is unknown (check with"),
         ] {
             let mut restore = Restore::new(RestoreRequest {
                 dry_run,

@@ -81,9 +81,11 @@ fn verdict(
             None => format!("Nothing to restore: no changes since {moment}."),
         });
     }
+    let mut items = answer.items.iter().flatten();
+    let only_retains = items.all(|it| it.purpose == Some(RestorePurpose::Retain));
     let result = match answer.stale_pods.len() {
         _ if answer.dry_run => return None,
-        _ if answer.stopped => format!("Not {done}"),
+        _ if answer.stopped && only_retains => format!("Not {done}"),
         _ if !answer.taken_back.is_empty() => {
             format!("Not {done}, because a manager will take it back")
         }
@@ -234,6 +236,9 @@ pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<Strin
         "conflicts with later changes"
     };
     Some(match objects.len() {
+        _ if answer.stopped && !answer.unconfirmed.is_empty() => format!(
+            "error: the {command} stopped, because its objects keep changing; stop what changes them, or use --yes"
+        ),
         _ if answer.stopped => format!("error: the {command} {cause}, and needs an answer"),
         0 if answer.exit_code != 1 => return None,
         0 => format!("error: the {command} is incomplete"),

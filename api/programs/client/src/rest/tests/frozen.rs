@@ -97,7 +97,9 @@ async fn a_relayed_write_is_not_repeated() {
     let (client, servers) = connected(2).await;
     servers[0].set(Link::Frozen);
 
-    let answer = client.relay(&Method::POST, "/", "*/*", Bytes::new()).await;
+    let answer = client
+        .relay(&Method::POST, "/", "*/*", None, Bytes::new())
+        .await;
 
     let error = answer.map(drop).unwrap_err().to_string();
     assert!(error.contains(UNKNOWN), "{error}");
