@@ -40,7 +40,7 @@ test("a conflict stops an undo until it is skipped, even if it is newer than the
   await expect(page.getByRole("dialog")).toBeVisible();
   setPrices(cluster, "bar", "bob", { cake: "6" });
   await page.getByRole("dialog").getByRole("button", { name: "Undo" }).click();
-  await expect(page.getByText("nothing was changed")).toBeVisible();
+  await expect(page.getByRole("status").filter({ hasText: "Not undone:" })).toContainText("Nothing was written");
   await expect(page.getByRole("region", { name: "Conflicts" })).toContainText("cake");
   await expect(page.getByRole("button", { name: "Undo…" })).toBeDisabled();
   expect(prices(cluster, "bar")).toEqual({ tea: "300", cake: "6" });

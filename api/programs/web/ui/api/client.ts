@@ -1,5 +1,6 @@
 // Requests to the API, and its errors.
 
+import { parseJson } from "./exact-json";
 import { noteGaps } from "./gaps";
 import { session, setToken, token } from "./session";
 
@@ -38,13 +39,19 @@ interface Options {
   accept?: string;
   /** Makes it a POST. */
   body?: unknown;
+  /** The id by which the request's outcome can be looked up. */
+  auditId?: string;
 }
 
-export async function request(url: string, { signal, accept = "application/json", body }: Options = {}): Promise<Response> {
+export async function request(
+  url: string,
+  { signal, accept = "application/json", body, auditId }: Options = {},
+): Promise<Response> {
   const bearer = token();
   const headers: Record<string, string> = { Accept: accept };
   if (bearer) headers.Authorization = `Bearer ${bearer}`;
   if (body) headers["Content-Type"] = "application/json";
+  if (auditId) headers["Audit-Id"] = auditId;
   let response: Response;
   try {
     const method = body ? "POST" : "GET";
@@ -65,5 +72,5 @@ export async function request(url: string, { signal, accept = "application/json"
 }
 
 export async function json<T>(url: string, options?: Options): Promise<T> {
-  return (await request(url, options)).json();
+  return parseJson<T>(await (await request(url, options)).text());
 }

@@ -1,13 +1,22 @@
 // What a restore or an undo leaves to the user: its questions, and the commands that bring back the rest.
 
 import type { Report } from "../api/restore";
-import type { RestoreRequest } from "../api/types";
+import { type Answers, standing, withAnswer } from "../api/restore-answers";
 import { visible } from "../format";
+import { FieldChanges } from "./diff";
+import { Notes } from "./restore-report";
 
 const OBJECTS_MAX = 20;
 
-/** `onAnswer` gets the request that includes the answer. */
-export function Questions({ report, onAnswer }: { report: Report; onAnswer: (request: RestoreRequest) => void }) {
+interface Props {
+  report: Report;
+  /** Those with which the report was requested. */
+  answers: Answers;
+  onAnswer: (answers: Answers) => void;
+}
+
+export function Questions({ report, answers, onAnswer }: Props) {
+  const earlier = standing(answers, report);
   return (
     <>
       {report.takenBack?.map(({ manager, inGit, first, afterwards }) => (
@@ -25,20 +34,18 @@ export function Questions({ report, onAnswer }: { report: Report; onAnswer: (req
           )}
         </section>
       ))}
-      {report.questions?.map(({ text, objects, yes, no }) => (
-        <section className="card" key={text} aria-label="Question">
+      {report.questions?.map((question) => (
+        <section className="card" key={question.text} aria-label="Question">
           <p>
-            <strong>{visible(text)}</strong>
+            <strong>{visible(question.text)}</strong>
           </p>
-          {objects.slice(0, OBJECTS_MAX).map(({ key, why }) => (
-            <p key={key + why}>{visible(`${key}: ${why}`)}</p>
-          ))}
-          {objects.length > OBJECTS_MAX && <p>And {objects.length - OBJECTS_MAX} more.</p>}
+          <Notes notes={question.objects} max={OBJECTS_MAX} />
+          {question.diff && <FieldChanges diff={question.diff} />}
           <div className="actions">
-            <button type="button" onClick={() => onAnswer(no.request as RestoreRequest)}>
+            <button type="button" onClick={() => onAnswer(withAnswer(earlier, question, "keep"))}>
               No
             </button>
-            <button type="button" onClick={() => onAnswer(yes.request as RestoreRequest)}>
+            <button type="button" onClick={() => onAnswer(withAnswer(earlier, question, "revert"))}>
               Yes
             </button>
           </div>
@@ -46,7 +53,7 @@ export function Questions({ report, onAnswer }: { report: Report; onAnswer: (req
       ))}
       {report.restart && (
         <div className="actions">
-          <button type="button" onClick={() => onAnswer(report.restart?.request as RestoreRequest)}>
+          <button type="button" onClick={() => onAnswer({ ...earlier, restart: true })}>
             Also restart the pods that carry the change
           </button>
         </div>

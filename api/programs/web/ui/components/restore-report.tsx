@@ -1,7 +1,8 @@
 // What a restore or an undo changes, and what it leaves as it is.
 
-import { keyText, masked } from "../api/kinds";
+import { keyText } from "../api/kinds";
 import type { Report } from "../api/restore";
+import type { RestoreNote } from "../api/types";
 import { count, visible } from "../format";
 import { FieldChanges } from "./diff";
 import { Badge, ChangeBadge } from "./labels";
@@ -33,6 +34,17 @@ export function Discards({ items }: Pick<Report, "items">) {
   return users.size > 0 && <p>Discards later changes by {visible(new Intl.ListFormat("en").format(users))}.</p>;
 }
 
+export function Notes({ notes = [], max }: { notes?: RestoreNote[]; max: number }) {
+  return (
+    <>
+      {notes.slice(0, max).map(({ key, why }) => (
+        <p key={`${key}/${why}`}>{visible(`${key}: ${why}`)}</p>
+      ))}
+      {notes.length > max && <p>And {(notes.length - max).toLocaleString("en")} more.</p>}
+    </>
+  );
+}
+
 export function RestoreReport({ report }: { report: Report }) {
   const lists = NOTES.map((list) => ({ ...list, notes: report[list.field] ?? [] })).filter(({ notes }) => notes.length > 0);
   // Deletions come first, so that the limit never hides one behind lesser changes.
@@ -46,9 +58,7 @@ export function RestoreReport({ report }: { report: Report }) {
           <h2>
             {title} <Badge text={String(notes.length)} tone={tone} />
           </h2>
-          {notes.slice(0, ITEMS_MAX).map(({ key, why }) => (
-            <p key={`${key}/${why}`}>{visible(`${key}: ${why}`)}</p>
-          ))}
+          <Notes notes={notes} max={ITEMS_MAX} />
         </section>
       ))}
       {items.slice(0, ITEMS_MAX).map((item) => (
@@ -57,7 +67,7 @@ export function RestoreReport({ report }: { report: Report }) {
             <ObjectLink of={item.key} /> <ChangeBadge change={item.change} />
           </h2>
           <Discards items={[item]} />
-          <FieldChanges diff={masked(item.key, item.diff)} />
+          <FieldChanges diff={item.diff} />
         </section>
       ))}
       {Math.max(items.length, ...lists.map(({ notes }) => notes.length)) > ITEMS_MAX && (
