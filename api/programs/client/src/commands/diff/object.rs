@@ -69,11 +69,13 @@ async fn read_both(
     moments: &Moments,
 ) -> Result<[Option<Value>; 2]> {
     let read_at = async |at: Option<&str>| {
-        // A custom kind may have had other versions then.
-        let side = match Target::resolve_at(client, object, namespace, at).await {
-            Ok(then) => read(client, &then, at).await,
-            Err(error) => Err(error),
-        };
+        // A custom kind, whose group has a dot, may have had other versions then.
+        let mut then = target.clone();
+        if at.is_some() && target.group.contains('.') {
+            then = Target::resolve_at(client, object, namespace, at).await?;
+        }
+
+        let side = read(client, &then, at).await;
         side.with_context(|| format!("failed to read {target} at {}", at.unwrap_or("now")))
     };
     let from = read_at(Some(&moments.from)).await?;
