@@ -81,8 +81,7 @@ test("long names keep their ends, and panels open in view", async ({ page, clust
     await page.setViewportSize({ width, height: 700 });
     for (const view of ["Timeline", "Workloads", "History"]) {
       await openView(page, view);
-      const name = page.locator("main :is(.lanes, .table)").getByTitle(`${LONG}8`).last();
-      await name.scrollIntoViewIfNeeded();
+      const name = page.locator(`main :is(.lanes, .table) .long-name[title$="${LONG}8"]`).first();
       await name.evaluate((element) => element.scrollIntoView({ block: "center" }));
       expect(await showsItsEnd(name), `${view} at ${width}`).toBe(true);
       expect(await page.evaluate(() => document.documentElement.scrollWidth), `${view} at ${width}`).toBeLessThanOrEqual(width);

@@ -45,7 +45,7 @@ const COLUMNS: Column<ChangeRow>[] = [
         </button>
       ),
   },
-  { title: "Time (UTC)", value: (change) => when(change) },
+  { title: "Time (UTC)", value: (change) => when(change), className: "time" },
   {
     title: "By",
     value: ({ actor, deletedBy }) => actorText(deletedBy?.actor ?? actor),
@@ -81,15 +81,17 @@ interface Props {
   joining: Joining;
   /** More changes match than were loaded, so only the server can sort them. */
   isPartial?: boolean;
+  /** All changes are those of the page's own object. */
+  isOfOneObject?: boolean;
 }
 
-export function ChangeTable({ changes, empty, joining, isPartial = false }: Props) {
+export function ChangeTable({ changes, empty, joining, isPartial = false, isOfOneObject }: Props) {
   const { ns } = useParams();
   const selected = useSelectedChange();
   const rows = useMemo(() => rowsOf(changes, joining), [changes, joining]);
 
   // Beside the panel, which shows the change, that column would not fit.
-  const hidden = [ns && "Namespace", selected && "Change"];
+  const hidden = [(ns || isOfOneObject) && "Namespace", isOfOneObject && "Object", selected && "Change"];
   const columns = [...COLUMNS, changeColumn(isPartial)].filter(({ title }) => !hidden.includes(title));
   const isSelected = ({ key, first, revision, changeRevision }: Change) => {
     if (!selected?.key || !key) return changeRevision === selected?.revision;

@@ -42,7 +42,7 @@ export function History() {
   );
 }
 
-export function Search({ filter }: { filter: Query }) {
+export function Search({ filter, isOfOneObject }: { filter: Query; isOfOneObject?: boolean }) {
   const { at = "", unfold, sort = "" } = useParams();
   const isOldestFirst = HISTORY_ORDER.includes(sort);
   const search = {
@@ -75,6 +75,7 @@ export function Search({ filter }: { filter: Query }) {
               changes={changes}
               joining={unfold ? "none" : isSpecific ? "steps" : "dependents"}
               isPartial={query.hasNextPage}
+              isOfOneObject={isOfOneObject}
               empty={
                 query.hasNextPage
                   ? "No changes match so far"

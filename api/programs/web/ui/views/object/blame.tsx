@@ -7,7 +7,7 @@ import { ChangePanel } from "../../components/change-panel";
 import { ActorName, actorText } from "../../components/labels";
 import { ManagerName } from "../../components/managed";
 import { Loaded } from "../../components/states";
-import { type Column, DataTable } from "../../components/table";
+import { type Column, DataTable, nameColumn } from "../../components/table";
 import { valueText, visible, when } from "../../format";
 import { changeParams } from "../../state/change";
 import { setParams, useParams } from "../../state/location";
@@ -21,7 +21,7 @@ interface Row {
 
 const COLUMNS: Column<Row>[] = [
   { title: "Field", value: ({ path }) => visible(path), className: "mono path-cell" },
-  { title: "Value", value: ({ value }) => valueText(value), className: "mono" },
+  { ...nameColumn<Row>("Value", ({ value }) => valueText(value).replace(/\s*\n\s*/g, " ")), className: "mono" },
   {
     title: "Set by",
     value: ({ event }) => (event ? actorText(event.actor) : ""),
@@ -35,7 +35,7 @@ const COLUMNS: Column<Row>[] = [
         <span className="muted">before the retained history</span>
       ),
   },
-  { title: "Time (UTC)", value: ({ event }) => (event ? when(event) : "") },
+  { title: "Time (UTC)", value: ({ event }) => (event ? when(event) : ""), className: "time" },
   {
     title: "Revision",
     value: ({ event }) => event?.revision ?? 0,

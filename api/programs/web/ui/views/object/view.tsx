@@ -76,7 +76,7 @@ function Tabs({ kind, of }: { kind: Kind; of: Key }) {
         {tab === "yaml" && <CheckField label="Managed fields" name="managed" />}
       </nav>
       {tab === "events" && <Events kind={kind} of={of} />}
-      {tab === "history" && <Search filter={{ ...of }} />}
+      {tab === "history" && <Search filter={{ ...of }} isOfOneObject />}
       {tab === "blame" && <Blame of={of} />}
       {tab === "why" && <Why of={of} />}
       {["summary", "yaml", "logs"].includes(tab) && !(isMissing && deletion) && (
