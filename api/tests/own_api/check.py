@@ -22,7 +22,7 @@ API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
 RECORDED = DATA.with_name("6ac9190b.answers.jsonl")
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS = {"differingSettings", "elsewhere", "serverEvents", "settings", "volumesWithoutBackup"}
+NEW_FIELDS = {"confirmation", "differingSettings", "elsewhere", "serverEvents", "settings", "volumesWithoutBackup"}
 # The session's setting was the release's default, so only now is it among the flags for a new server.
 NEW_FLAG = "--manual-upgrade=false"
 # Once this object exists, a new server inherits the values of these flags, so no answer lists them.
