@@ -52,7 +52,7 @@ impl Authentication {
     ) -> Result<Self, String> {
         let accounts = token_settings(settings);
         let (oidc, anonymous) = issuers(settings, &accounts.issuers, &self.oidc)?;
-        let mut next = Self::with_issuers(oidc);
+        let mut next = Self::with_issuers(oidc, settings)?;
         next.rules = Arc::new(rules(settings, anonymous)?);
 
         if let Some(webhook) = TokenWebhook::of(settings, accounts.audiences())? {
@@ -64,10 +64,6 @@ impl Authentication {
                 ca_pem.as_bytes(),
                 &mut next.tasks,
             )?);
-        }
-        if let Some(config) = SignInConfig::of(settings) {
-            let sign_in = SignIn::new(config, next.oidc.clone());
-            next.sign_in = Some(Arc::new(sign_in.map_err(|error| error.to_string())?));
         }
 
         if settings.is_on(&table::BOOTSTRAP_TOKENS) {
@@ -81,18 +77,23 @@ impl Authentication {
         Ok(next)
     }
 
-    /// The same for a mirror, which has only the issuers. Its source's service accounts may be one of them.
+    /// The same for a mirror, which has only the issuers and the console's sign-in. Its source's service accounts may be one of them.
     pub fn next_of_mirror(&self, settings: &Settings) -> Result<Self, String> {
         let (oidc, _) = issuers(settings, &[], &self.oidc)?;
         oidc.fetch_new_keys(&self.oidc);
-        Ok(Self::with_issuers(oidc))
+        Self::with_issuers(oidc, settings)
     }
 
-    fn with_issuers(oidc: Oidc) -> Self {
+    fn with_issuers(oidc: Oidc, settings: &Settings) -> Result<Self, String> {
         let mut next = Self::default();
         next.oidc = Arc::new(oidc);
         next.tokens.push(next.oidc.clone());
-        next
+
+        if let Some(config) = SignInConfig::of(settings) {
+            let sign_in = SignIn::new(config, next.oidc.clone());
+            next.sign_in = Some(Arc::new(sign_in.map_err(|error| error.to_string())?));
+        }
+        Ok(next)
     }
 }
 
