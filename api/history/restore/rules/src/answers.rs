@@ -6,8 +6,8 @@ use eventstore::{Key, Text};
 use protocol::RestoreRequest;
 use types::error::StatusError;
 
-use crate::confirmation::Token;
 use crate::reason::{Did, Reason};
+use crate::token::Token;
 use past::Read;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

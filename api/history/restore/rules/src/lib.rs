@@ -3,7 +3,7 @@
 //! A [`Run`] passes five stages, each of which has a folder, returns its own type, and takes only earlier results:
 //! `select` finds the objects and their versions, `target` takes out what must stay, `writes` plans the rest, `pods` deals with the
 //! pods that carry the change, and `verdict` says whether each object is back. Every stage gives its `reason`s in one list of `notes`.
-//! A `confirmation` limits the writes to those of a dry run.
+//! A `confirmation` limits the writes to those of a dry run's `token`.
 
 mod adoption;
 mod answers;
@@ -32,6 +32,7 @@ pub mod select;
 pub mod step;
 pub mod take_back;
 mod target;
+mod token;
 pub mod verdict;
 mod volume_problems;
 pub mod volumes;

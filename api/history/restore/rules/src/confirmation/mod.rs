@@ -4,7 +4,6 @@
 //! not checked, because pods come and go while a person reads.
 
 mod edits;
-mod token;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,9 +18,8 @@ use crate::inputs::Inputs;
 use crate::notes::Note;
 use crate::reason::{Class, Reason, Unconfirmed};
 use crate::step::{Action, Restored, Step};
+use crate::token::{Fingerprint, Token};
 use crate::writes::Plan;
-use token::Fingerprint;
-pub(crate) use token::Token;
 
 /// For a dry run with a token: removes the answers about objects that have been edited since, so that their questions are asked again.
 pub fn withdraw_outdated_answers(

@@ -19,7 +19,7 @@ const MAX_WRITES: usize = 200_000;
 const ALL_WRITES: &str = "*";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fingerprint(u64);
+pub struct Fingerprint(u64);
 
 impl Fingerprint {
     /// `since` is the revision that the run returns to, so that a token confirms no restore to another moment.
@@ -41,14 +41,14 @@ impl Fingerprint {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Token {
+pub struct Token {
     pub revision: u64,
     /// None if they are too many.
     writes: Option<BTreeSet<Fingerprint>>,
 }
 
 impl Token {
-    pub(super) fn new(revision: u64, writes: BTreeSet<Fingerprint>) -> Self {
+    pub fn new(revision: u64, writes: BTreeSet<Fingerprint>) -> Self {
         Self {
             revision,
             writes: (writes.len() <= MAX_WRITES).then_some(writes),
@@ -63,7 +63,7 @@ impl Token {
             .transpose()
     }
 
-    pub(super) fn has(&self, write: Fingerprint) -> bool {
+    pub fn has(&self, write: Fingerprint) -> bool {
         self.writes.as_ref().is_none_or(|it| it.contains(&write))
     }
 
