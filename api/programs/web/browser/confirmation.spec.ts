@@ -90,7 +90,7 @@ for (const [way, open] of Object.entries(WAYS)) {
     for (const text of ["prices: bob changed it", "web: bob created it", "login: bob created it"])
       await expect(stop).toContainText(text);
     await expect(page.getByText("would revert 1 object and delete 2 objects")).toBeVisible();
-    await expect(page.getByRole("region", { name: "secrets/login" })).toContainText(/kindSecret.*password: "\*\*\*"/s);
+    await expect(page.getByRole("region", { name: "secrets/login" })).toContainText(/kindSecret.*"password": "\*\*\*"/s);
     expect((await Promise.all(bodies)).join()).not.toContain(btoa("swordfish"));
     expect(prices(cluster, ns).tea).toBe("4");
     cluster.kubectl(`-n ${ns} get deployment/web secret/login`);

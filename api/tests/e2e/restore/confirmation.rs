@@ -152,9 +152,10 @@ fn full_a_confirmed_undo_restarts_a_crashing_workload_under_an_autoscaler() {
     cluster.kubectl(&["autoscale", "deployment/web", "--min=1", "--max=5"]);
     cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=90s"]);
 
+    let label = json!({"metadata": {"labels": {"tier": "wrong"}}});
     let mistakes = [
         set(&cluster, "ann", "mode", json!({"MODE": "bad"})),
-        write(&cluster, "ann", "label deployment web tier=wrong"),
+        write(&cluster, "ann", &format!("patch deployment web -p {label}")),
     ];
     cluster.kubectl(&["delete", "pods", "--all"]);
     let [first, second] = mistakes.map(|it| it.parse::<u64>().unwrap());
@@ -179,6 +180,7 @@ fn full_a_confirmed_undo_restarts_a_crashing_workload_under_an_autoscaler() {
 
     let result = send(&request);
     assert!(request["confirmation"].is_string());
+    assert_eq!(result["undone"], json!([first, second]));
     assert_eq!(result["exitCode"], 0, "{result}");
     assert_eq!(data(&cluster, "mode")["MODE"], "good");
     cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=120s"]);
