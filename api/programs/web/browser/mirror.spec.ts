@@ -2,7 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
 import { expect, type Locator } from "@playwright/test";
@@ -82,6 +82,8 @@ test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster })
   cluster.kubectl("-n team create rolebinding team --clusterrole view --group oidc:team");
   const flags = ["--delegate-auth", ...renderChart(folder, cert)];
   await (await cluster.mirror(flags)).stop();
+  // Without a position it lists again. Whether it has saved one yet depends on the machine's speed.
+  rmSync(join(folder, "mirror/mirror-position.json"), { force: true });
   cluster.kubectl("-n team set image deployment/shown *=a\u202eb");
   const mirror = await cluster.mirror(flags);
 
