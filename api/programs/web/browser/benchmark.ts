@@ -104,7 +104,7 @@ async function timeCommands(cluster: Cluster) {
       }),
     );
   };
-  time("access --since (target 2000)", "access --since 1", /default:bench/);
+  time("access --since (target 2000)", "access --since 1", /default\/bench/);
   time("plan --drain (target 2000)", "plan --drain simulated-1", /Pods: [1-9]\d* stop/);
   cluster.kubectl(`-n team-1 patch deployment app-1 -p ${badRollout("app-1")}`);
   await expect.poll(() => cluster.kubectl("-n team-1 get pods -l app=app-1"), { timeout: 60_000 }).not.toContain("Terminating");
