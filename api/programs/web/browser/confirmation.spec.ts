@@ -1,20 +1,10 @@
 // Colleagues write, and answers get lost, while a user confirms an undo or a restore. Both ways of serving the console are tried.
 
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { expect, type Page, type Request, type Route } from "@playwright/test";
 import { as, type Cluster } from "./cluster";
 import { confirm, signIn, test } from "./fixtures";
 import { configMap, deployment, namespace } from "./objects";
-
-/** Returns the revision. */
-function patch(cluster: Cluster, ns: string, user: string, object: string, change: object): string {
-  const text = JSON.stringify(change);
-  return cluster.kubectl(`-n ${ns} ${as(user)} patch ${object} -p ${text} -o jsonpath={.metadata.resourceVersion}`);
-}
-
-const setPrices = (cluster: Cluster, ns: string, user: string, data: object) => patch(cluster, ns, user, "cm/prices", { data });
-const prices = (cluster: Cluster, ns: string) => JSON.parse(cluster.kubectl(`-n ${ns} get cm/prices -o json`)).data;
+import { patch, prices, setPrices } from "./prices";
 
 /** A namespace in which alice has raised the prices. Returns her revision. */
 function mistakeIn(cluster: Cluster, ns: string): string {
@@ -122,7 +112,7 @@ for (const [way, open] of Object.entries(WAYS)) {
     await onWrite(page, async (route) => {
       writes++;
       await route.fetch();
-      process.kill(Number(readFileSync(join(cluster.folder, "data/server-1.pid"), "utf8")), "SIGKILL");
+      cluster.signal("server-1", "SIGKILL");
       await route.abort("connectionreset");
     });
 

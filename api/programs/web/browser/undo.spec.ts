@@ -1,17 +1,10 @@
 // Undoing one change, and what the preview of an undo or a restore tells.
 
 import { expect, type Page } from "@playwright/test";
-import { as, type Cluster } from "./cluster";
+import { as } from "./cluster";
 import { confirm, test } from "./fixtures";
 import { configMap, namespace } from "./objects";
-
-/** Returns the revision. */
-function setPrices(cluster: Cluster, ns: string, user: string, data: object): string {
-  const patch = JSON.stringify({ data });
-  return cluster.kubectl(`-n ${ns} ${as(user)} patch configmap prices -p ${patch} -o jsonpath={.metadata.resourceVersion}`);
-}
-
-const prices = (cluster: Cluster, ns: string) => JSON.parse(cluster.kubectl(`-n ${ns} get configmap prices -o json`)).data;
+import { prices, setPrices } from "./prices";
 
 const choose = (page: Page, name: string) =>
   page.getByRole("complementary", { name: "Change" }).getByRole("link", { name }).click();
