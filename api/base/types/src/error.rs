@@ -131,7 +131,7 @@ impl StatusError {
         Self::conflict(group, plural, name, OBJECT_MODIFIED)
     }
 
-    /// 422 with the causes. `kind` is the kind (`Deployment`), or the plural where Kubernetes says that.
+    /// 422 with the causes, each once. `kind` is the kind (`Deployment`), or the plural where Kubernetes says that.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: impl AsRef<[FieldError]>) -> Self {
         let (all, mut bytes) = (errors.as_ref(), 0);
         let listed = all.iter().take(MAX_FIELD_ERRORS).take_while(|error| {
@@ -141,8 +141,11 @@ impl StatusError {
         });
         let errors = &all[..listed.count()];
         let mut seen = std::collections::BTreeSet::new();
-        let texts = errors.iter().map(FieldError::to_string);
-        let texts: Vec<String> = texts.filter(|text| seen.insert(text.clone())).collect();
+        let (texts, causes): (Vec<String>, Vec<Value>) = errors
+            .iter()
+            .map(|error| (error.to_string(), error.cause()))
+            .filter(|(text, _)| seen.insert(text.clone()))
+            .unzip();
         let mut message = format!("{} {} is invalid", qualified(group, kind), go_quote(name));
         match texts.as_slice() {
             [] => {}
@@ -153,8 +156,8 @@ impl StatusError {
             message.push_str(", and more errors that are not listed");
         }
         let mut details = details(group, kind, name);
-        if !errors.is_empty() {
-            details["causes"] = errors.iter().map(FieldError::cause).collect();
+        if !causes.is_empty() {
+            details["causes"] = causes.into();
         }
         Self::new(422, "Invalid", message, details)
     }

@@ -30,7 +30,7 @@ fn a_status_carries_reason_and_details() {
         (
             StatusError::invalid("", "Pod", "p", errors.clone()),
             json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": "Pod \"p\" is invalid: [a: Required value, b: Forbidden: no]", "reason": "Invalid", "details": {"name": "p", "kind": "Pod", "causes": [
-            {"reason": "FieldValueRequired", "message": "Required value", "field": "a"}, {"reason": "FieldValueForbidden", "message": "Forbidden: no", "field": "b"}, {"reason": "FieldValueRequired", "message": "Required value", "field": "a"}]}, "code": 422}),
+            {"reason": "FieldValueRequired", "message": "Required value", "field": "a"}, {"reason": "FieldValueForbidden", "message": "Forbidden: no", "field": "b"}]}, "code": 422}),
         ),
         (
             StatusError::unknown("x"),

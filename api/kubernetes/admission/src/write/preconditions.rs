@@ -38,7 +38,7 @@ fn check_update(write: &Pending, current: &Object, is_patch: bool) -> Checked<()
         key.name.to_string()
     };
     let why = format!(
-        "StorageError: invalid object, Code: 4, Key: /registry/{}/{place}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {}",
+        "StorageError: invalid object, Code: 4, Key: /{}/{place}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {}",
         kind.plural,
         current.uid()
     );

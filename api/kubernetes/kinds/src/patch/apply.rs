@@ -13,6 +13,7 @@ use super::managed::{self, Entry, Id, Managers};
 use super::prune::prune;
 use super::typed::Node;
 use super::typed::{check, compare, merge as merging, paths, quantities};
+use super::undecodable;
 use super::versions::Changes;
 use crate::kind::Kind;
 use encoding::go::go_quote;
@@ -47,9 +48,12 @@ pub fn apply(
 ) -> Result<(Value, Vec<String>), StatusError> {
     let schema = kind.schema();
     let (config, repeated) = yaml::parse(body).map_err(|error| {
-        StatusError::bad_request(format!(
-            "error decoding YAML: error converting YAML to JSON: {error}"
-        ))
+        // Kubernetes converts a body to JSON first, unless it looks like JSON.
+        if body.trim_ascii_start().starts_with(b"{") {
+            undecodable(format!("error converting YAML to JSON: {error}"))
+        } else {
+            StatusError::bad_request(format!("error encoding patch: {error}"))
+        }
     })?;
     check_kind(schema, &config)?;
     if config
@@ -107,7 +111,7 @@ pub fn apply(
     managers.write(&mut value);
     match apply.validation {
         FieldValidation::Strict if !repeated.is_empty() => Err(StatusError::bad_request(format!(
-            "error strict decoding YAML: error converting YAML to JSON: {}",
+            "error strict decoding patch: error converting YAML to JSON: {}",
             yaml::strict_error(&repeated)
         ))),
         FieldValidation::Ignore => Ok((value, Vec::new())),
@@ -130,10 +134,9 @@ struct Conflict {
 fn check_kind(schema: &Schema, config: &Value) -> Result<(), StatusError> {
     let Some(map) = config.as_object() else {
         let found = name_of(config);
-        let text = format!(
-            "error decoding patch: json: cannot unmarshal {found} into Go value of type map[string]interface {{}}"
-        );
-        return Err(StatusError::bad_request(text));
+        return Err(undecodable(format!(
+            "json: cannot unmarshal {found} into Go value of type map[string]interface {{}}"
+        )));
     };
     let text = |field: &str| map.get(field).and_then(Value::as_str).unwrap_or_default();
     let (group, version) = text("apiVersion")

@@ -2,6 +2,7 @@
 //!
 //! Each operation is also checked against the depth limit before it runs, because copies and moves can double the depth.
 
+use super::{parse, undecodable};
 use encoding::go::go_quote;
 use encoding::json;
 use encoding::weight::{self, Budget};
@@ -23,9 +24,7 @@ pub fn patch(
     body: &[u8],
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
-    let undecodable =
-        |text: String| StatusError::bad_request(format!("error decoding patch: {text}"));
-    let parsed = json::parse(body).map_err(undecodable)?;
+    let parsed = parse(body)?;
     let mut complaints: Vec<String> = parsed
         .duplicates
         .iter()
@@ -292,13 +291,7 @@ mod tests {
                     "error decoding patch: json: cannot unmarshal number into Go struct field jsonPatchOp.op of type string",
                 )),
             ),
-            (
-                "{broken",
-                Err((
-                    400,
-                    "error decoding patch: invalid character 'b' looking for beginning of object key string",
-                )),
-            ),
+            ("{broken", Err((400, "invalid JSON patch"))),
             (
                 &many,
                 Err((

@@ -1,7 +1,7 @@
 //! JSON merge patch (RFC 7396): null removes, maps merge, all else replaces.
 
+use super::{parse, undecodable};
 use encoding::go::go_quote;
-use encoding::json;
 use schema::Schema;
 use schema::decode::{FieldValidation, decode_patched};
 use schema::walk::name_of;
@@ -14,9 +14,7 @@ pub fn patch(
     body: &[u8],
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
-    let undecodable =
-        |text: String| StatusError::bad_request(format!("error decoding patch: {text}"));
-    let parsed = json::parse(body).map_err(undecodable)?;
+    let parsed = parse(body)?;
     if !parsed.value.is_object() {
         let found = name_of(&parsed.value);
         return Err(undecodable(format!(
@@ -64,13 +62,7 @@ mod tests {
                     "error decoding patch: json: cannot unmarshal array into Go value of type map[string]interface {}",
                 )),
             ),
-            (
-                "{broken",
-                Err((
-                    400,
-                    "error decoding patch: invalid character 'b' looking for beginning of object key string",
-                )),
-            ),
+            ("{broken", Err((400, "invalid JSON patch"))),
             (
                 r#"{"spec":null,"metadata":{"labels":{"a":1}},"status":null}"#,
                 Err((

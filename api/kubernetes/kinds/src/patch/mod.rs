@@ -19,6 +19,7 @@ mod versions;
 
 use schema::Schema;
 use schema::decode::FieldValidation;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use types::error::StatusError;
 
@@ -91,6 +92,23 @@ pub fn patch(
         });
     }
     Ok((patched, warnings))
+}
+
+/// Parses the body of a JSON, merge or strategic merge patch.
+fn parse(body: &[u8]) -> Result<encoding::json::Parsed, StatusError> {
+    encoding::json::parse(body).map_err(|error| {
+        // Well-formed JSON fails only at a limit of depth or size, which the error names.
+        let is_well_formed = serde_json::from_slice::<IgnoredAny>(body).is_ok();
+        if is_well_formed {
+            undecodable(error)
+        } else {
+            StatusError::bad_request("invalid JSON patch")
+        }
+    })
+}
+
+fn undecodable(why: String) -> StatusError {
+    StatusError::bad_request(format!("error decoding patch: {why}"))
 }
 
 /// A value as Go's `%v` prints it, which some errors show: `map[a:1 b:[x y]]`.

@@ -7,9 +7,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::go_value;
+use super::{go_value, parse};
 use encoding::go::go_quote;
-use encoding::json;
 use schema::decode::{Converted, FieldValidation, convert_as_unstructured, strict_error};
 use schema::walk::name_of;
 use schema::{Field, Schema, Shape, Type};
@@ -25,7 +24,7 @@ pub fn patch(
     body: &[u8],
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
-    let parsed = json::parse(body).map_err(StatusError::bad_request)?;
+    let parsed = parse(body)?;
     let Value::Object(patch) = parsed.value else {
         let found = name_of(&parsed.value);
         return Err(StatusError::bad_request(format!(

@@ -110,6 +110,13 @@ impl Findings {
             self.invalid(path, new.clone(), IMMUTABLE);
         }
     }
+
+    /// For a field that Kubernetes' declarative validation keeps immutable. Its error shows `null` for any value.
+    pub fn declared_immutable(&mut self, path: impl Into<String>, old: &Value, new: &Value) {
+        if old != new {
+            self.invalid(path, Value::Null, IMMUTABLE);
+        }
+    }
 }
 
 pub const NOT_NEGATIVE: &str = "must be greater than or equal to 0";

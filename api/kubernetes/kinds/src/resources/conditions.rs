@@ -16,21 +16,17 @@ pub fn validate(conditions: &Value, path: &str, found: &mut Findings) {
     let mut seen = BTreeSet::new();
     for (index, condition) in items(conditions).iter().enumerate() {
         let at = |field: &str| format!("{path}[{index}].{field}");
-        let [name, status, reason] = ["type", "status", "reason"].map(|key| text(&condition[key]));
-        if !seen.insert(name) {
-            found.duplicate(at("type"), name);
+        let reason = text(&condition["reason"]);
+        if !seen.insert(text(&condition["type"])) {
+            found.duplicate(format!("{path}[{index}]"), condition.clone());
         }
-        found.all(&at("type"), name, names::qualified_name(name));
-        if !matches!(status, "False" | "True" | "Unknown") {
-            found.not_supported(at("status"), status, &["False", "True", "Unknown"]);
-        }
-        if let Some(generation @ ..0) = condition["observedGeneration"].as_i64() {
-            found.invalid(
-                at("observedGeneration"),
-                generation,
-                "must be greater than or equal to zero",
-            );
-        }
+        found.requires_format(at("type"), &condition["type"], names::qualified_name);
+        found.one_of(
+            at("status"),
+            &condition["status"],
+            &["False", "True", "Unknown"],
+        );
+        found.not_negative(at("observedGeneration"), &condition["observedGeneration"]);
         if condition["lastTransitionTime"].is_null() {
             found.required(at("lastTransitionTime"), "");
         }
@@ -53,4 +49,37 @@ fn is_reason(reason: &str) -> bool {
         && reason
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "_,:".contains(c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn missing_and_repeated_conditions_are_named() {
+        let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-02T03:04:05Z", "reason": "A"});
+        let mut found = Findings::new();
+        validate(
+            &json!([ready, ready, {"observedGeneration": -1}]),
+            "c",
+            &mut found,
+        );
+
+        let found = Vec::from_iter(found.0.iter().map(ToString::to_string));
+        assert!(
+            found[0].starts_with("c[1]: Duplicate value: {"),
+            "{found:?}"
+        );
+        assert_eq!(
+            found[1..],
+            [
+                "c[2].type: Required value",
+                "c[2].status: Required value",
+                "c[2].observedGeneration: Invalid value: -1: must be greater than or equal to 0",
+                "c[2].lastTransitionTime: Required value",
+                "c[2].reason: Required value",
+            ]
+        );
+    }
 }

@@ -1,7 +1,8 @@
 //! The rules of `metadata`, the same for every kind: what a client may set, how it is checked, what an update may change.
 //! Stamps (uid, resourceVersion, the times) are apply's: here they are only taken off, carried over and compared.
 
-use super::checks::{Findings, IMMUTABLE, NOT_NEGATIVE};
+use super::checks::{Findings, NOT_NEGATIVE};
+use super::formats::indexed;
 use crate::kind::{Context, Kind, NameRule};
 use serde_json::{Value, json};
 use types::error::FieldError;
@@ -148,16 +149,13 @@ pub fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
             );
         }
     }
-    for key in [
-        "name",
-        "namespace",
-        "uid",
-        "deletionTimestamp",
-        "deletionGracePeriodSeconds",
-    ] {
+    for key in ["name", "namespace"] {
+        found.immutable(format!("metadata.{key}"), &old[key], &new[key]);
+    }
+    for key in ["uid", "deletionTimestamp", "deletionGracePeriodSeconds"] {
         // An object that was never stamped (a dry run, a test) has no uid to keep.
-        if old[key] != new[key] && !(key == "uid" && old[key].is_null()) {
-            found.invalid(format!("metadata.{key}"), new[key].clone(), IMMUTABLE);
+        if !(key == "uid" && old[key].is_null()) {
+            found.declared_immutable(format!("metadata.{key}"), &old[key], &new[key]);
         }
     }
     found.0
@@ -207,37 +205,28 @@ fn validate_name(rules: Rules, metadata: &Value, found: &mut Findings) {
 
 fn validate_owners(owners: &Value, found: &mut Findings) {
     let path = "metadata.ownerReferences";
-    let mut controller: Option<&str> = None;
-    for owner in items(owners) {
+    let mut controller: Option<String> = None;
+    for (at, owner) in indexed(owners, path) {
         let version = text(&owner["apiVersion"]);
-        if version.is_empty() || version.ends_with('/') {
-            found.invalid(
-                format!("{path}.apiVersion"),
-                version,
-                "version must not be empty",
-            );
+        if version.ends_with('/') {
+            let why = "must be <group>/<version> or <version>";
+            found.invalid(format!("{at}.apiVersion"), version, why);
         }
-        for key in ["kind", "name", "uid"] {
-            if text(&owner[key]).is_empty() {
-                found.invalid(format!("{path}.{key}"), "", "must not be empty");
-            }
-        }
+        found.requires_fields(&at, owner, &["apiVersion", "kind", "name", "uid"]);
         if version == "v1" && owner["kind"] == "Event" {
-            found.invalid(
-                path,
-                owner.clone(),
-                "/v1, Kind=Event is disallowed from being an owner",
-            );
+            let why = "/v1, Kind=Event is disallowed from being an owner";
+            found.invalid(at, owner.clone(), why);
         }
+
         if owner["controller"] == true {
-            match controller {
-                None => controller = Some(text(&owner["name"])),
+            let name = format!("{}/{}", text(&owner["kind"]), text(&owner["name"]));
+            match &controller {
+                None => controller = Some(name),
                 Some(first) => found.invalid(
                     path,
                     owners.clone(),
                     format!(
-                        "Only one reference can have Controller set to true. Found \"true\" in references for {first} and {}",
-                        text(&owner["name"])
+                        "Only one reference can have Controller set to true. Found \"true\" in references for {first} and {name}"
                     ),
                 ),
             }
@@ -291,6 +280,29 @@ fn object_name(rule: NameRule, name: &str, prefix: bool) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resources::recorded::messages;
+
+    #[test]
+    fn an_invalid_owner_is_named_by_its_index() {
+        let owners = json!([
+            {"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "1", "controller": true},
+            {"kind": "Pod", "name": "b", "uid": "2"},
+            {"apiVersion": "apps/", "kind": "Deployment", "name": "c", "uid": "3", "controller": true},
+            {"apiVersion": "v1", "kind": "Event", "name": "d", "uid": "4"},
+        ]);
+        let mut found = Findings::new();
+        validate_owners(&owners, &mut found);
+        messages(
+            "owners",
+            found.0,
+            &[
+                "metadata.ownerReferences[1].apiVersion ",
+                "metadata.ownerReferences[2].apiVersion must be <group>/<version> or <version>",
+                "metadata.ownerReferences Only one reference can have Controller set to true. Found \"true\" in references for Pod/a and Deployment/c",
+                "metadata.ownerReferences[3] /v1, Kind=Event is disallowed",
+            ],
+        );
+    }
 
     #[test]
     fn prefixes_may_end_in_a_dash() {

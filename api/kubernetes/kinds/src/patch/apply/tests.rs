@@ -178,10 +178,11 @@ fn kubectl_takes_over_from_its_client_side_self() {
 #[test]
 fn what_does_not_fit_is_refused() {
     let rows = [
+        ("a: [", 400, "error encoding patch: yaml: "),
         (
-            "a: [",
+            " {a: [",
             400,
-            "error decoding YAML: error converting YAML to JSON: yaml: ",
+            "error decoding patch: error converting YAML to JSON: yaml: ",
         ),
         (
             "[]",

@@ -163,11 +163,7 @@ fn patches_that_can_not_be_applied_are_refused() {
         .unwrap();
     let current = json!({"metadata": {"name": "d"}, "spec": {"strategy": {"type": "RollingUpdate"}, "replicas": 1, "template": {"spec": {"containers": [{"name": "a"}]}}}});
     let rows = [
-        (
-            "{broken",
-            400,
-            "invalid character 'b' looking for beginning of object key string",
-        ),
+        ("{broken", 400, "invalid JSON patch"),
         (
             "[]",
             400,

@@ -110,7 +110,7 @@ fn validate_validating(object: &Value) -> Vec<FieldError> {
         found.invalid(path, actions, detail);
     }
     if actions.is_empty() {
-        found.required(path, "at least one validation action is required");
+        found.required(path, "");
     }
     found.0
 }

@@ -145,7 +145,7 @@ fn bindings_are_validated() {
         &binding::VALIDATING,
         json!({"policyName": "p", "validationActions": ["Deny"]}),
         r#"[
-        [{"policyName": null, "validationActions": null}, ["spec.policyName ", "spec.validationActions at least one"]],
+        [{"policyName": null, "validationActions": null}, ["spec.policyName ", "spec.validationActions "]],
         [{"validationActions": ["Deny", "Warn", "Warn"]}, ["spec.validationActions[2] ", "spec.validationActions must not contain both"]]
     ]"#,
     );

@@ -30,7 +30,7 @@ const COLUMNS: &[Column] = &[
         "Revision",
         "string",
         0,
-        "Revision indicates the revision of the state represented by Data.",
+        "revision indicates the revision of the state represented by Data.",
     ),
     AGE,
 ];

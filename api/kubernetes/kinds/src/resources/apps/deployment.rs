@@ -45,13 +45,13 @@ const COLUMNS: &[Column] = &[
         "Up-to-date",
         "string",
         0,
-        "Total number of non-terminating pods targeted by this deployment that have the desired template spec.",
+        "updatedReplicas is total number of non-terminating pods targeted by this deployment that have the desired template spec.",
     ),
     column(
         "Available",
         "string",
         0,
-        "Total number of available non-terminating pods (ready for at least minReadySeconds) targeted by this deployment.",
+        "availableReplicas is the total number of available non-terminating pods (ready for at least minReadySeconds) targeted by this deployment.",
     ),
     AGE,
     CONTAINERS,
@@ -60,7 +60,7 @@ const COLUMNS: &[Column] = &[
         "Selector",
         "string",
         1,
-        "Label selector for pods. Existing ReplicaSets whose pods are selected by this will be the ones affected by this deployment. It must match the pod template's labels.",
+        "selector is a label selector for pods. Existing ReplicaSets whose pods are selected by this will be the ones affected by this deployment. It must match the pod template's labels.",
     ),
 ];
 

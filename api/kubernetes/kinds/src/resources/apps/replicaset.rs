@@ -42,19 +42,19 @@ const COLUMNS: &[Column] = &[
         "Desired",
         "integer",
         0,
-        "Replicas is the number of desired pods. This is a pointer to distinguish between explicit zero and unspecified. Defaults to 1. More info: https://kubernetes.io/docs/concepts/workloads/controllers/replicaset",
+        "replicas is the number of desired pods. This is a pointer to distinguish between explicit zero and unspecified. Defaults to 1. More info: https://kubernetes.io/docs/concepts/workloads/controllers/replicaset",
     ),
     column(
         "Current",
         "integer",
         0,
-        "Replicas is the most recently observed number of non-terminating pods. More info: https://kubernetes.io/docs/concepts/workloads/controllers/replicaset",
+        "replicas is the most recently observed number of non-terminating pods. More info: https://kubernetes.io/docs/concepts/workloads/controllers/replicaset",
     ),
     column(
         "Ready",
         "integer",
         0,
-        "The number of non-terminating pods targeted by this ReplicaSet with a Ready Condition.",
+        "readyReplicas is the number of non-terminating pods targeted by this ReplicaSet with a Ready Condition.",
     ),
     AGE,
     CONTAINERS,
@@ -63,7 +63,7 @@ const COLUMNS: &[Column] = &[
         "Selector",
         "string",
         1,
-        "Selector is a label query over pods that should match the replica count. Label keys and values that must match in order to be controlled by this replica set. It must match the pod template's labels. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors",
+        "selector is a label query over pods that should match the replica count. Label keys and values that must match in order to be controlled by this replica set. It must match the pod template's labels. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors",
     ),
 ];
 

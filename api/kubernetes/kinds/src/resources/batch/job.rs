@@ -35,6 +35,7 @@ pub static KIND: KindRow = KindRow {
         prepare_create,
         prepare_update,
         validate: validation::job,
+        validate_create: validation::new_job,
         validate_update: update::validate,
         validate_status: status::validate,
         warnings: |old, new| {
@@ -73,7 +74,7 @@ pub(super) const SELECTOR: Column = column(
     "Selector",
     "string",
     1,
-    "A label query over pods that should match the pod count. Normally, the system sets this field for you. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors",
+    "selector is a label query over pods that should match the pod count. Normally, the system sets this field for you. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/#label-selectors",
 );
 const COLUMNS: &[Column] = &[
     NAME,

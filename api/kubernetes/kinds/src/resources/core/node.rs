@@ -49,7 +49,7 @@ const COLUMNS: &[Column] = &[
         "Version",
         "string",
         0,
-        "Kubelet Version reported by the node.",
+        "kubeletVersion reported by the node.",
     ),
     column("Internal-IP", "string", 1, ADDRESSES),
     column("External-IP", "string", 1, ADDRESSES),
@@ -57,19 +57,19 @@ const COLUMNS: &[Column] = &[
         "OS-Image",
         "string",
         1,
-        "OS Image reported by the node from /etc/os-release (e.g. Debian GNU/Linux 7 (wheezy)).",
+        "osImage reported by the node from /etc/os-release (e.g. Debian GNU/Linux 7 (wheezy)).",
     ),
     column(
         "Kernel-Version",
         "string",
         1,
-        "Kernel Version reported by the node from 'uname -r' (e.g. 3.16.0-0.bpo.4-amd64).",
+        "kernelVersion is kernel Version reported by the node from 'uname -r' (e.g. 3.16.0-0.bpo.4-amd64).",
     ),
     column(
         "Container-Runtime",
         "string",
         1,
-        "ContainerRuntime Version reported by the node through runtime remote API (e.g. containerd://1.4.2).",
+        "containerRuntimeVersion reported by the node through runtime remote API (e.g. containerd://1.4.2).",
     ),
 ];
 
@@ -256,18 +256,21 @@ fn validate_taints(taints: &Value, found: &mut Findings) {
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     let (old_spec, new_spec) = (&old["spec"], &new["spec"]);
-    // May be given once, and not taken back.
-    if !old_spec["podCIDRs"].is_null() && old_spec["podCIDRs"] != new_spec["podCIDRs"] {
-        found.forbidden(
-            "spec.podCIDRs",
-            "node updates may not change podCIDR except from \"\" to valid",
-        );
-    }
-    if !old_spec["providerID"].is_null() && old_spec["providerID"] != new_spec["providerID"] {
-        found.forbidden(
-            "spec.providerID",
-            "node updates may not change providerID except from \"\" to valid",
-        );
+    for key in ["podCIDRs", "providerID"] {
+        // May be given once, and not taken back.
+        if old_spec[key].is_null() || old_spec[key] == new_spec[key] {
+            continue;
+        }
+
+        let path = format!("spec.{key}");
+        if new_spec[key].is_null() {
+            found.invalid(path, Value::Null, "field cannot be cleared once set");
+        } else if key == "podCIDRs" {
+            let why = "node updates may not change podCIDR except from \"\" to valid";
+            found.forbidden(path, why);
+        } else {
+            found.invalid(path, Value::Null, "field cannot be modified once set");
+        }
     }
     found.0
 }
@@ -360,14 +363,31 @@ mod tests {
         for (what, node, expected) in rows {
             messages(what, validate(node), expected);
         }
-        let update = validate_update(
-            &json!({"spec": {"podCIDRs": ["10.0.0.0/24"]}}),
-            &json!({"spec": {}}),
+    }
+
+    #[test]
+    fn the_subnet_and_the_provider_are_set_once() {
+        let empty = json!({"spec": {}});
+        let set = json!({"spec": {"podCIDRs": ["10.0.0.0/24"], "providerID": "a"}});
+        let other = json!({"spec": {"podCIDRs": ["10.0.1.0/24"], "providerID": "b"}});
+
+        messages("set", validate_update(&empty, &set), &[]);
+        messages("kept", validate_update(&set, &set), &[]);
+        messages(
+            "cleared",
+            validate_update(&set, &empty),
+            &[
+                "spec.podCIDRs field cannot be cleared once set",
+                "spec.providerID field cannot be cleared once set",
+            ],
         );
         messages(
-            "subnet taken away",
-            update,
-            &["spec.podCIDRs node updates may not change podCIDR"],
+            "changed",
+            validate_update(&set, &other),
+            &[
+                "spec.podCIDRs node updates may not change podCIDR",
+                "spec.providerID field cannot be modified once set",
+            ],
         );
     }
 }

@@ -39,13 +39,13 @@ const COLUMNS: &[Column] = &[
         "Type",
         "string",
         0,
-        "Used to facilitate programmatic handling of secret data. More info: https://kubernetes.io/docs/concepts/configuration/secret/#secret-types",
+        "type is used to facilitate programmatic handling of secret data. More info: https://kubernetes.io/docs/concepts/configuration/secret/#secret-types",
     ),
     column(
         "Data",
         "string",
         0,
-        "Data contains the secret data. Each key must consist of alphanumeric characters, '-', '_' or '.'. The serialized form of the secret data is a base64 encoded string, representing the arbitrary (possibly non-string) data value here. Described in https://tools.ietf.org/html/rfc4648#section-4",
+        "data contains the secret data. Each key must consist of alphanumeric characters, '-', '_' or '.'. The serialized form of the secret data is a base64 encoded string, representing the arbitrary (possibly non-string) data value here. Described in https://tools.ietf.org/html/rfc4648#section-4",
     ),
     AGE,
 ];
@@ -144,7 +144,7 @@ fn validate_json(data: &Value, key: &str, found: &mut Findings) {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable("type", &old["type"], &new["type"]);
+    found.declared_immutable("type", &old["type"], &new["type"]);
     found.extend(immutable_once_set(old, new, &["data"]));
     found.0
 }

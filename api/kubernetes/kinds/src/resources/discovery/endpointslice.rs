@@ -148,10 +148,7 @@ fn validate(object: &Value) -> Vec<FieldError> {
 fn validate_endpoint(endpoint: &Value, family: &str, path: &str, found: &mut Findings) {
     let addresses = items(&endpoint["addresses"]);
     if addresses.is_empty() {
-        found.required(
-            format!("{path}.addresses"),
-            "must contain at least 1 address",
-        );
+        found.required(format!("{path}.addresses"), "");
     } else if addresses.len() > ADDRESSES_MAX {
         found.too_many(format!("{path}.addresses"), addresses.len(), ADDRESSES_MAX);
     }
@@ -230,7 +227,7 @@ fn validate_ports(ports: &Value, found: &mut Findings) {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable("addressType", &old["addressType"], &new["addressType"]);
+    found.declared_immutable("addressType", &old["addressType"], &new["addressType"]);
     found.0
 }
 
@@ -258,7 +255,7 @@ mod tests {
             (
                 "no address",
                 slice(json!([{}]), json!(null)),
-                &["endpoints[0].addresses must contain"],
+                &["endpoints[0].addresses "],
             ),
             (
                 "another family",

@@ -104,21 +104,22 @@ fn validate(object: &Value) -> Vec<FieldError> {
     match type_ {
         "Exempt" => {
             if !limited.is_null() {
-                found.forbidden("spec.limited", "must be nil if the type is not Limited");
+                found.forbidden("spec.limited", "");
             }
             validate_shares(&spec["exempt"], "spec.exempt", &mut found);
         }
         "Limited" => {
             if !spec["exempt"].is_null() {
-                found.forbidden("spec.exempt", "must be nil if the type is Limited");
+                found.forbidden("spec.exempt", "");
             }
             if limited.is_null() {
-                found.required("spec.limited", "must not be empty when type is Limited");
+                found.required("spec.limited", "");
             } else {
                 validate_shares(limited, "spec.limited", &mut found);
                 validate_response(&limited["limitResponse"], &mut found);
             }
         }
+        "" => found.required("spec.type", ""),
         other => found.not_supported("spec.type", other, &["Exempt", "Limited"]),
     }
     if let Some(fixed) = mandatory(priority_levels, name)
@@ -168,15 +169,10 @@ fn validate_response(response: &Value, found: &mut Findings) {
     let (path, queuing) = ("spec.limited.limitResponse.queuing", &response["queuing"]);
     match (text(&response["type"]), queuing.is_null()) {
         ("Reject", true) => {}
-        ("Reject", false) => found.forbidden(
-            path,
-            "must be nil if limited.limitResponse.type is not Limited",
-        ),
-        ("Queue", true) => found.required(
-            path,
-            "must not be empty if limited.limitResponse.type is Limited",
-        ),
+        ("Reject", false) => found.forbidden(path, ""),
+        ("Queue", true) => found.required(path, ""),
         ("Queue", false) => validate_queuing(queuing, path, found),
+        ("", _) => found.required("spec.limited.limitResponse.type", ""),
         (other, _) => found.not_supported(
             "spec.limited.limitResponse.type",
             other,

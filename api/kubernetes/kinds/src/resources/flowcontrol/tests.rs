@@ -130,10 +130,11 @@ fn priority_levels_are_validated() {
             json!({"type": "Exempt"}),
             &["spec.type must be 'Exempt' if and only if"],
         ),
+        ("a", json!({"type": "Limited"}), &["spec.limited "]),
         (
             "a",
-            json!({"type": "Limited"}),
-            &["spec.limited must not be empty"],
+            json!({"type": "Limited", "limited": {"limitResponse": {}}}),
+            &["spec.limited.limitResponse.type "],
         ),
         (
             "catch-all",

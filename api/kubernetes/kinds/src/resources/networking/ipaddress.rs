@@ -39,7 +39,7 @@ const COLUMNS: &[Column] = &[
         "ParentRef",
         "string",
         0,
-        "ParentRef references the resource that an IPAddress is attached to. An IPAddress must reference a parent object.",
+        "parentRef references the resource that an IPAddress is attached to. An IPAddress must reference a parent object.",
     ),
 ];
 
@@ -79,7 +79,7 @@ fn validate(address: &Value) -> Vec<FieldError> {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable(
+    found.declared_immutable(
         "spec.parentRef",
         &old["spec"]["parentRef"],
         &new["spec"]["parentRef"],
@@ -122,7 +122,7 @@ mod tests {
         ]);
         address.check_updates(&[(
             "{spec: {parentRef: {name: other}}}",
-            &["spec.parentRef: immutable"],
+            &["spec.parentRef: null: field is immutable"],
         )]);
     }
 }

@@ -72,7 +72,7 @@ fn validate(class: &Value) -> Vec<FieldError> {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable("handler", &old["handler"], &new["handler"]);
+    found.declared_immutable("handler", &old["handler"], &new["handler"]);
     found.0
 }
 
@@ -118,7 +118,7 @@ mod tests {
         ]);
         class.check_updates(&[
             ("{overhead: {podFixed: {cpu: 1m}}}", &[]),
-            ("{handler: runc}", &["handler: immutable"]),
+            ("{handler: runc}", &["handler: null: field is immutable"]),
         ]);
     }
 }

@@ -69,7 +69,7 @@ const COLUMNS: &[Column] = &[
         "Role",
         "string",
         0,
-        "RoleRef can reference a Role in the current namespace or a ClusterRole in the global namespace. If the RoleRef cannot be resolved, the Authorizer must return an error.",
+        "roleRef can reference a Role in the current namespace or a ClusterRole in the global namespace. If the RoleRef cannot be resolved, the Authorizer must return an error.",
     ),
     AGE,
     column("Users", "string", 1, "Users in the roleBinding"),
@@ -88,7 +88,7 @@ const CLUSTER_COLUMNS: &[Column] = &[
         "Role",
         "string",
         0,
-        "RoleRef can only reference a ClusterRole in the global namespace. If the RoleRef cannot be resolved, the Authorizer must return an error.",
+        "roleRef can only reference a ClusterRole in the global namespace. If the RoleRef cannot be resolved, the Authorizer must return an error.",
     ),
     AGE,
     column("Users", "string", 1, "Users in the clusterRoleBinding"),
@@ -170,17 +170,9 @@ fn validate(binding: &Value, namespaced: bool) -> Vec<FieldError> {
 }
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
-    let role = &new["roleRef"];
-    if old["roleRef"] == *role {
-        return Vec::new();
-    }
-    // Kubernetes prints the field names of its internal type.
-    let shown = json!({"APIGroup": role["apiGroup"], "Kind": role["kind"], "Name": role["name"]});
-    vec![FieldError::invalid(
-        "roleRef",
-        shown,
-        "cannot change roleRef",
-    )]
+    let mut found = Findings::new();
+    found.declared_immutable("roleRef", &old["roleRef"], &new["roleRef"]);
+    found.0
 }
 
 #[cfg(test)]
@@ -229,7 +221,7 @@ mod tests {
             ("{subjects: null}", &[]),
             (
                 "{roleRef: {name: edit}}",
-                &["roleRef: cannot change roleRef"],
+                &["roleRef: null: field is immutable"],
             ),
         ]);
         Sample::new(&CLUSTER_KIND, BINDING).check_creates(&[(

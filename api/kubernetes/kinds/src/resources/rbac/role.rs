@@ -81,10 +81,7 @@ fn validate(role: &Value, namespaced: bool) -> Vec<FieldError> {
 fn validate_rule(rule: &Value, namespaced: bool, path: &str, found: &mut Findings) {
     let has = |key: &str| !items(&rule[key]).is_empty();
     if !has("verbs") {
-        found.required(
-            format!("{path}.verbs"),
-            "verbs must contain at least one value",
-        );
+        found.required(format!("{path}.verbs"), "");
     }
     if has("nonResourceURLs") {
         let mut refuse = |why: &str| {

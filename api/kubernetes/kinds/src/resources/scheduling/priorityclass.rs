@@ -141,9 +141,7 @@ fn validate(class: &Value) -> Vec<FieldError> {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    if value(old) != value(new) {
-        found.forbidden("value", "may not be changed in an update.");
-    }
+    found.immutable("value", &json!(value(old)), &json!(value(new)));
     found.immutable(
         "preemptionPolicy",
         &old["preemptionPolicy"],
@@ -197,7 +195,10 @@ mod tests {
             ("{globalDefault: true}", &[]),
             (
                 "{value: 8, preemptionPolicy: Never}",
-                &["value: may not be changed", "preemptionPolicy: immutable"],
+                &[
+                    "value: 8: field is immutable",
+                    "preemptionPolicy: immutable",
+                ],
             ),
         ]);
         assert_eq!(

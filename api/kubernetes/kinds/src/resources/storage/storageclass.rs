@@ -186,7 +186,7 @@ fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
         "reclaimPolicy",
         "volumeBindingMode",
     ] {
-        found.immutable(key, &old[key], &new[key]);
+        found.declared_immutable(key, &old[key], &new[key]);
     }
     found.0
 }
@@ -233,7 +233,10 @@ mod tests {
             ("{allowVolumeExpansion: true, mountOptions: [ro]}", &[]),
             (
                 "{parameters: {a: b}, reclaimPolicy: Retain}",
-                &["parameters: immutable", "reclaimPolicy: immutable"],
+                &[
+                    "parameters: immutable",
+                    "reclaimPolicy: null: field is immutable",
+                ],
             ),
         ]);
         let old = class.with("{allowedTopologies: [{matchLabelExpressions: [{key: app.kubernetes.io/created-by, values: [a]}]}]}");

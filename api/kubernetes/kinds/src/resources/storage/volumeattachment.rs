@@ -109,7 +109,7 @@ fn validate(attachment: &Value) -> Vec<FieldError> {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable("spec", &old["spec"], &new["spec"]);
+    found.declared_immutable("spec", &old["spec"], &new["spec"]);
     found.0
 }
 
@@ -156,7 +156,10 @@ mod tests {
                 &["spec.source.inlineVolumeSpec.storageClassName: inline volumes"],
             ),
         ]);
-        attachment.check_updates(&[("{spec: {nodeName: n2}}", &["spec: immutable"])]);
+        attachment.check_updates(&[(
+            "{spec: {nodeName: n2}}",
+            &["spec: null: field is immutable"],
+        )]);
         attachment.check_status_updates(&[(
             "{status: {attachError: {errorCode: -1}}}",
             &["status.attachError.errorCode: between 0"],

@@ -31,7 +31,7 @@ const COLUMNS: &[Column] = &[
         "DriverName",
         "string",
         0,
-        "Name of the CSI driver This field is immutable.",
+        "driverName is the name of the CSI driver This field is immutable.",
     ),
     AGE,
 ];

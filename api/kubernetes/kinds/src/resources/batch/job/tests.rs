@@ -61,6 +61,10 @@ fn only_an_idle_job_may_change_its_placement_and_resources() {
                 &["spec.completions: Invalid value: 5: field is immutable"],
             ),
             (moved, &["spec.template: Invalid"]),
+            (
+                r#"{"spec": {"template": {"metadata": {"labels": {"job-name": "b"}}}}}"#,
+                &["spec.template: Invalid"],
+            ),
         ],
     );
     let suspended = cases.created(r#"{"spec": {"suspend": true, "completionMode": "Indexed"}}"#);

@@ -1,6 +1,6 @@
 //! What may change in a Job's spec. The template is immutable, except for placement and resources while the Job is suspended.
 
-use super::{is, is_indexed, validation};
+use super::{is, is_indexed};
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::core::pod::workload::count;
 use serde_json::{Map, Value};
@@ -19,8 +19,6 @@ const IMMUTABLE_FIELDS: [&str; 6] = [
 pub(super) fn validate(old_job: &Value, new_job: &Value) -> Vec<FieldError> {
     let (old, new) = (&old_job["spec"], &new_job["spec"]);
     let mut found = Findings::new();
-    // Kubernetes validates the spec a second time here, and clients see both causes.
-    validation::spec_with_selector(new, &mut found);
     let completions = &new["completions"];
     if !is_indexed(new) {
         found.immutable("spec.completions", &old["completions"], completions);

@@ -29,9 +29,6 @@ const COUNTS: [&str; 7] = [
 pub(super) fn job(job: &Value) -> Vec<FieldError> {
     let spec = &job["spec"];
     let mut found = Findings::new();
-    if spec["manualSelector"] != true && !spec["selector"].is_null() {
-        generated_selector(job, &mut found);
-    }
     spec_with_selector(spec, &mut found);
     let (name, completions) = (text(&job["metadata"]["name"]), count(&spec["completions"]));
     let last_hostname = format!("{name}-{}", completions - 1);
@@ -41,6 +38,16 @@ pub(super) fn job(job: &Value) -> Vec<FieldError> {
             name,
             format!("will not able to create pod with invalid DNS label: {last_hostname}"),
         );
+    }
+    found.0
+}
+
+/// Only a create is checked for this. An update cannot change the selector.
+pub(super) fn new_job(job: &Value) -> Vec<FieldError> {
+    let spec = &job["spec"];
+    let mut found = Findings::new();
+    if spec["manualSelector"] != true && !spec["selector"].is_null() {
+        generated_selector(job, &mut found);
     }
     found.0
 }
@@ -75,7 +82,7 @@ fn generated_selector(job: &Value, found: &mut Findings) {
     }
 }
 
-pub(super) fn spec_with_selector(job_spec: &Value, found: &mut Findings) {
+fn spec_with_selector(job_spec: &Value, found: &mut Findings) {
     spec(job_spec, "spec", found);
     match &job_spec["selector"] {
         Value::Null => found.required("spec.selector", ""),
@@ -92,7 +99,7 @@ pub fn spec(spec: &Value, path: &str, found: &mut Findings) {
     if !spec["maxFailedIndexes"].is_null() && spec["backoffLimitPerIndex"].is_null() {
         found.required(
             format!("{path}.backoffLimitPerIndex"),
-            "when maxFailedIndexes is specified",
+            "must be set when maxFailedIndexes is set",
         );
     }
     if let Some(manager) = spec["managedBy"].as_str() {
