@@ -4,6 +4,7 @@ use super::review;
 use super::secret_reads::SecretReads;
 use crate::conversion;
 use crate::registry::{Committed, Planner, Writer};
+use crate::request::negotiate::Accept;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, ResponseObject};
@@ -18,6 +19,8 @@ pub(super) struct Outcome {
     /// In the request's version.
     pub object: ResponseObject,
     pub is_removed: bool,
+    /// The revision of the object's change or removal, or its present one if nothing was written. None for a dry run of a create.
+    revision: Option<u64>,
     pub warnings: Vec<String>,
 }
 
@@ -44,6 +47,23 @@ impl Outcome {
             call.now_ms(),
         );
         Ok(reply.with_warnings(self.warnings))
+    }
+
+    /// The `Status` of a write whose response does not show the object.
+    pub fn success(&self) -> Value {
+        let mut status =
+            json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"});
+        if let Some(revision) = self.revision {
+            status["metadata"]["resourceVersion"] = json!(revision.to_string());
+        }
+        status
+    }
+
+    /// The response to a `POST` to a subresource that has no object of its own to show.
+    pub fn reply_created(self, accept: Accept) -> Reply {
+        let mut status = self.success();
+        status["code"] = json!(201);
+        Reply::value(accept, 201, &status).with_warnings(self.warnings)
     }
 
     /// Puts the warnings about the request's body before those of admission.
@@ -108,7 +128,9 @@ pub(super) async fn commit(
         _ => committed.stored(&written.key).cloned(),
     };
     let (secrets, key) = (call.registry().secrets(), written.key.clone());
+    let previous = written.previous.as_ref().map(|object| object.revision());
     Ok(Outcome {
+        revision: committed.revision(&key).or(previous),
         is_removed: matches!(written.effect, Effect::Removed { .. }),
         warnings: std::mem::take(&mut written.warnings),
         object: match stored {
@@ -150,15 +172,8 @@ fn unstored(call: &RequestContext, committed: &Committed, written: Written) -> V
             metadata.insert("deletionGracePeriodSeconds".into(), json!(grace_s));
         }
     }
-    // A deletion answers with the revision of the removal. An update that removes the last finalizer keeps the one that it read.
-    let mut changes = committed.event.iter().flat_map(|event| &event.objects);
-    if let Some(removal) = changes.rfind(|change| change.key == written.key)
-        && matches!(call.info.verb, "delete" | "deletecollection")
-    {
-        metadata.insert(
-            "resourceVersion".into(),
-            json!(removal.revision.to_string()),
-        );
+    if let Some(removal) = committed.revision(&written.key) {
+        metadata.insert("resourceVersion".into(), json!(removal.to_string()));
     }
     object
 }

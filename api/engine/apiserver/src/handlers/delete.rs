@@ -19,7 +19,9 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     if !outcome.is_removed || target.kind.returns_deleted {
         return outcome.reply(call, target, 200);
     }
-    let status = success(target, &outcome.object.to_value());
+
+    let mut status = outcome.success();
+    status["details"] = details(target, &outcome.object.to_value());
     Ok(Reply::value(call.accept()?, 200, &status).with_warnings(outcome.warnings))
 }
 
@@ -44,12 +46,12 @@ pub(super) fn warnings(target: &Target, request: &DeleteRequest) -> Vec<String> 
     warning.map(str::to_owned).into_iter().collect()
 }
 
-fn success(target: &Target, removed: &Value) -> Value {
+fn details(target: &Target, removed: &Value) -> Value {
     let mut details = json!({"name": target.name});
     if !target.kind.group.is_empty() {
         details["group"] = json!(target.kind.group);
     }
     details["kind"] = json!(target.kind.plural);
     details["uid"] = removed["metadata"]["uid"].clone();
-    json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details})
+    details
 }

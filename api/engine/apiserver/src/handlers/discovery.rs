@@ -57,20 +57,18 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         ["apis", group] => catalog
             .discovery()
             .group(group)
-            .map_or_else(|| Ok(not_found_page()), |group| document(call, group)),
+            .map_or_else(page_not_found, |group| document(call, group)),
         ["apis", group, version] if catalog.discovery().group(group).is_some() => {
             found(call, catalog.discovery().resources(group, version))
         }
-        ["openapi", path @ ..] => {
-            openapi::serve(call, path).unwrap_or_else(|| Ok(not_found_page()))
-        }
+        ["openapi", path @ ..] => openapi::serve(call, path).unwrap_or_else(page_not_found),
         ["version"] => document(
             call,
             &version::document(types::build::current(), &platform()),
         ),
-        ["healthz" | "livez" | "readyz", check @ ..] => Ok(health::serve(call, parts[0], check)
+        ["healthz" | "livez" | "readyz", check @ ..] => health::serve(call, parts[0], check)
             .await
-            .unwrap_or_else(not_found_page)),
+            .map_or_else(page_not_found, Ok),
         ["metrics", "slis"] => Ok(health::indicators(call).await),
         [] => document(call, &index(call)),
         ["metrics"] => Ok(Reply::new(
@@ -83,7 +81,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
                 &version::document(types::build::current(), &platform()),
             ),
         )),
-        _ => Ok(not_found_page()),
+        _ => page_not_found(),
     }
 }
 
@@ -153,11 +151,17 @@ pub(crate) fn unknown(call: &RequestContext, path: &ResourcePath) -> Result<Repl
     {
         return Err(StatusError::no_such_path());
     }
-    Ok(not_found_page())
+    page_not_found()
 }
 
-fn not_found_page() -> Reply {
-    Reply::text(404, "404 page not found\n")
+/// For a path outside every served API group. Inside one, the error is [`StatusError::no_such_path`].
+fn page_not_found() -> Result<Reply, StatusError> {
+    Err(StatusError::new(
+        404,
+        "NotFound",
+        "404 page not found",
+        Value::Null,
+    ))
 }
 
 fn found(call: &RequestContext, document_found: Option<&Value>) -> Result<Reply, StatusError> {

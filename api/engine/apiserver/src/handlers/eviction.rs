@@ -2,7 +2,7 @@
 
 use super::delete_options::DeleteRequest;
 use super::subresources::schema;
-use super::{body, commit, review, update};
+use super::{body, commit, review};
 use crate::registry::Plan;
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
@@ -40,8 +40,7 @@ pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let mut planner =
         |view: &View| plan(call, target, &request.options, view, call.replica().now());
     let outcome = commit::commit(call, target, dry_run, &mut planner).await?;
-    Ok(Reply::value(accept, 201, &update::created_status())
-        .with_warnings(outcome.after_warnings(warnings).warnings))
+    Ok(outcome.after_warnings(warnings).reply_created(accept))
 }
 
 pub(super) fn plan(

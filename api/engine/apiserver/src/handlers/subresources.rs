@@ -181,8 +181,7 @@ pub(crate) async fn bind(call: &RequestContext, target: &Target) -> Result<Reply
     })
     .await?;
 
-    Ok(Reply::value(accept, 201, &update::created_status())
-        .with_warnings(outcome.after_warnings(warnings).warnings))
+    Ok(outcome.after_warnings(warnings).reply_created(accept))
 }
 
 pub(super) fn schema<'a>(

@@ -10,7 +10,7 @@ use crate::response::Reply;
 use admission::write::Write;
 use eventstore::{Intent, View};
 use kinds::kind::{Conversions, Subresource};
-use serde_json::{Value, json};
+use serde_json::Value;
 use types::error::{FieldError, StatusError};
 use types::json::text;
 use types::write::Operation;
@@ -157,9 +157,4 @@ pub(super) async fn change(
         };
     }
     Err(too_many_rounds())
-}
-
-/// The response to a `POST` to a subresource that has no object of its own to show.
-pub(super) fn created_status() -> Value {
-    json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201})
 }

@@ -70,6 +70,12 @@ impl Committed {
         let mut objects = self.event.as_ref()?.objects.iter();
         objects.rfind(|folded| folded.key == *key)?.after.as_ref()
     }
+
+    /// The revision of the event's last change to `key`, which may be its removal.
+    pub fn revision(&self, key: &Key) -> Option<u64> {
+        let mut objects = self.event.as_ref()?.objects.iter();
+        Some(objects.rfind(|folded| folded.key == *key)?.revision)
+    }
 }
 
 #[derive(Debug, thiserror::Error)]

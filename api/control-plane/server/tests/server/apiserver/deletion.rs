@@ -5,6 +5,7 @@ use crate::history::restore::{furnished, gone, map, put};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;
+use types::json::{items, text};
 
 async fn send(server: &Server, method: &str, path: &str, body: Value) -> Value {
     let (code, answer) = server.json(method, path, body).await;
@@ -60,6 +61,95 @@ async fn the_collector_deletes_only_what_has_no_owner_left() {
             json!([first]),
             "{found}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_answers_with_a_revision_that_lists_and_watches_honour() {
+    const PODS: &str = "/api/v1/namespaces/default/pods";
+    let server = server().await;
+    furnished(&server, "default").await;
+    put(&server, "/api/v1/nodes", json!({"metadata": {"name": "n"}})).await;
+    put(&server, MAPS, map("plain", "1")).await;
+    put(
+        &server,
+        MAPS,
+        json!({"metadata": {"name": "held", "finalizers": ["example.com/hold"]}}),
+    )
+    .await;
+    send(&server, "DELETE", &format!("{MAPS}/held"), json!({})).await;
+    let spec = json!({"schedulerName": "none", "containers": [{"name": "c", "image": "i"}]});
+    for name in ["bound", "unbound"] {
+        put(
+            &server,
+            PODS,
+            json!({"metadata": {"name": name}, "spec": spec}),
+        )
+        .await;
+    }
+
+    let release = json!({"metadata": {"finalizers": null}});
+    let binding = json!({"metadata": {"name": "bound"}, "target": {"name": "n"}});
+    let eviction = |name: &str| json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
+    // method, list, name, subresource, body, the watch event of the write
+    let rows = [
+        ("DELETE", MAPS, "plain", "", json!({}), "DELETED"),
+        ("PATCH", MAPS, "held", "", release, "DELETED"),
+        ("POST", PODS, "bound", "/binding", binding, "MODIFIED"),
+        (
+            "POST",
+            PODS,
+            "bound",
+            "/eviction",
+            eviction("bound"),
+            "MODIFIED",
+        ),
+        (
+            "POST",
+            PODS,
+            "unbound",
+            "/eviction",
+            eviction("unbound"),
+            "DELETED",
+        ),
+    ];
+    let version = |object: &Value| text(&object["metadata"]["resourceVersion"]).to_owned();
+    for (method, list, name, subresource, body, event) in rows {
+        let path = format!("{list}/{name}{subresource}");
+        let before = version(&server.get(&format!("{list}/{name}")).await.1);
+        let dry = send(&server, method, &format!("{path}?dryRun=All"), body.clone()).await;
+        assert_eq!(version(&dry), before, "{path}: {dry}");
+        let after = version(&send(&server, method, &path, body).await);
+
+        let from = format!("{list}?fieldSelector=metadata.name%3D{name}&resourceVersion=");
+        let exact = format!("{from}{after}&resourceVersionMatch=Exact");
+        let (code, listed) = server.get(&exact).await;
+        let expected = Vec::from_iter((event == "MODIFIED").then(|| after.clone()));
+        let found = Vec::from_iter(items(&listed["items"]).iter().map(version));
+        assert_eq!((code, found), (200, expected), "{path}");
+
+        let watch = async |start: &str| {
+            let (code, body) = server
+                .get(&format!("{from}{start}&watch=1&timeoutSeconds=1"))
+                .await;
+            assert_eq!(code, 200, "{path}: {body}");
+            match body {
+                Value::String(lines) => lines
+                    .lines()
+                    .map(|line| serde_json::from_str(line).unwrap())
+                    .collect(),
+                Value::Null => Vec::new(),
+                one => vec![one],
+            }
+        };
+        let events = watch(&before).await;
+        let last = events.last().unwrap();
+        assert_eq!(
+            (text(&last["type"]), &version(&last["object"])),
+            (event, &after),
+            "{path}"
+        );
+        assert_eq!(watch(&after).await, [] as [Value; 0], "{path}");
     }
 }
 

@@ -71,7 +71,6 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
             200,
             "[+]ping ok\n[+]log ok\nlivez check passed\n",
         ),
-        ("/livez/leader", 404, "404 page not found"),
         ("/healthz", 500, no_leader),
         ("/healthz/leader", 500, "internal server error: "),
         ("/healthz/ping", 200, "ok"),
@@ -90,6 +89,12 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
             "{path}: {found} {answer}"
         );
     }
+
+    let (code, status) = server.get("/livez/leader").await;
+    assert_eq!(
+        (code, status["message"].as_str()),
+        (404, Some("404 page not found"))
+    );
 }
 
 /// On one thread, so that the queue cannot drain while the writes are admitted, however slow admission is.

@@ -37,6 +37,9 @@ pub(super) async fn access(
     moment: Option<&Moment>,
 ) -> Result<Value, StatusError> {
     place(review, namespace)?;
+    // No decision has conditions, so the client's choice among the kinds of decisions has no effect.
+    ensure_map(&mut review["spec"]).shift_remove("authorizationOptions");
+
     let errors = validate(kind, review);
     if !errors.is_empty() {
         // Kubernetes names no kind here.
@@ -104,14 +107,6 @@ fn validate(kind: &str, review: &Value) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let invalid =
         |path: &str, value: &Value, why: &str| FieldError::invalid(path, value.clone(), why);
-    if !resource.is_null() && !other.is_null() {
-        let why = "cannot be specified in combination with resourceAttributes";
-        errors.push(invalid("spec.nonResourceAttributes", &shown, why));
-    }
-    if resource.is_null() && other.is_null() {
-        let why = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
-        errors.push(invalid("spec.resourceAttributes", other, why));
-    }
     if kind != SELF && text(&spec["user"]).is_empty() && items(&spec["groups"]).is_empty() {
         let why = "at least one of user or group must be specified";
         errors.push(invalid("spec.user", &json!(""), why));
@@ -132,6 +127,17 @@ fn validate(kind: &str, review: &Value) -> Vec<FieldError> {
     if kind == LOCAL && !other.is_null() {
         let why = "disallowed on this kind of request";
         errors.push(invalid("spec.nonResourceAttributes", &shown, why));
+    }
+
+    let members = "`resourceAttributes`, `nonResourceAttributes`";
+    if resource.is_null() && other.is_null() {
+        let why = format!("must specify one of: {members}");
+        errors.push(FieldError::invalid("spec", "", why));
+    }
+    if !resource.is_null() && !other.is_null() {
+        let both = "{resourceAttributes, nonResourceAttributes}";
+        let why = format!("must specify exactly one of: {members}");
+        errors.push(FieldError::invalid("spec", both, why));
     }
     errors
 }

@@ -29,6 +29,17 @@ async fn reviews_give_the_authorizers_answers_and_refuse_invalid_questions() {
             expected
         );
     }
+    let both = json!({"resourceAttributes": pods("default"), "nonResourceAttributes": {"verb": "get", "path": "/"}});
+    for (spec, count) in [(json!({}), "one"), (both, "exactly one")] {
+        let status = expect(server, "ann", &own, &review(spec), 422).await;
+        let cause = &status["details"]["causes"][0];
+        let why = format!("must specify {count} of: `resourceAttributes`, `nonResourceAttributes`");
+        assert_eq!(cause["field"], "spec");
+        assert!(
+            cause["message"].as_str().unwrap().ends_with(&why),
+            "{cause}"
+        );
+    }
     let local = format!("POST {REVIEWS}/namespaces/default/localsubjectaccessreviews");
     let about = |namespace| review(json!({"user": "ann", "resourceAttributes": pods(namespace)}));
     assert_eq!(
