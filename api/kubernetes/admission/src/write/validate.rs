@@ -53,11 +53,14 @@ impl Pending {
     }
 
     fn prepare(&mut self, env: &Environment, cluster: &Overlay) -> Checked<Vec<String>> {
+        let level = cluster.base().level;
         let mut context = Context {
             now: env.now.to_string(),
             user: user_name(&env.actor),
             suffix: String::new(),
-            client_rules: (env.origin == Origin::Client).then_some(client_rules::validate),
+            level,
+            is_restore: env.origin.is_restore(),
+            client_rules: (env.origin == Origin::Client).then_some(client_rules::at_level(level)),
         };
         let Some(old) = self.stored.as_ref().map(|stored| &stored.value) else {
             context.suffix = self.free_suffix(env, cluster);

@@ -16,6 +16,10 @@ pub struct Context {
     pub user: String,
     /// A random suffix of five characters out of `bcdfghjklmnpqrstvwxz2456789`, for `generateName` and what else needs one.
     pub suffix: String,
+    /// The log's format level.
+    pub level: u32,
+    /// The object was stored before, and gets no defaults that it did not have then.
+    pub is_restore: bool,
     /// Further validation of a client's write. What the stored object already breaks is not reported.
     pub client_rules: Option<fn(&super::Kind, &Value) -> Vec<FieldError>>,
 }
@@ -103,6 +107,11 @@ pub trait Strategy: Send + Sync {
 
     /// The texts of `Warning` headers.
     fn warnings(&self, _old: Option<&Value>, _new: &Value) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The same for an update of the status subresource.
+    fn status_warnings(&self, _new: &Value) -> Vec<String> {
         Vec::new()
     }
 

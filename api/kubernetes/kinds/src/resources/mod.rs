@@ -18,14 +18,16 @@ pub mod client_rules;
 pub mod conditions;
 pub mod coordination;
 pub mod core;
-mod disabled_fields;
+pub mod disabled_fields;
 pub mod discovery;
 pub mod events;
 pub mod flowcontrol;
 pub mod formats;
+pub mod level_gate;
 pub mod metadata;
 pub mod networking;
 pub mod node;
+mod paths;
 pub mod policy;
 pub mod rbac;
 #[cfg(test)]

@@ -12,7 +12,7 @@ pub use crate::kind::{keep_all_but, keep_all_but_status};
 
 /// Makes the object one that can be created. Gives the warnings to answer with.
 pub fn create(kind: &Kind, object: &mut Value, context: &Context) -> Checked<Vec<String>> {
-    let mut warnings = disabled_fields::drop_from(kind, object);
+    let mut warnings = disabled_fields::drop_from(kind, None, object, context.level);
     metadata::prepare_create(kind, object, context);
     kind.strategy.prepare_create(object, context);
     let mut errors = metadata::validate(kind, object);
@@ -37,23 +37,14 @@ pub fn update(
     context: &Context,
 ) -> Checked<Vec<String>> {
     metadata::prepare_update(old, new);
-    let dropped = disabled_fields::drop_from(kind, new);
+    let dropped = drop_disabled(kind, old, new, context);
     kind.strategy.prepare_update(old, new, context);
     let mut errors = metadata::validate_update(old, new);
-    // Kubernetes asks this twice, once for all kinds and once in each kind's own validation, and clients see both causes.
-    errors.extend_from_within(..);
     errors.extend(metadata::validate(kind, new));
     errors.extend(kind.strategy.validate(new));
     let mut tolerated = Vec::new();
     errors.extend(kind.strategy.validate_update(old, new, &mut tolerated));
-    if let Some(rules) = context.client_rules {
-        let known = std::cell::LazyCell::new(|| rules(kind, old));
-        errors.extend(
-            rules(kind, new)
-                .into_iter()
-                .filter(|error| !known.contains(error)),
-        );
-    }
+    errors.extend(added_client_errors(kind, old, new, context));
     refuse(kind, new, errors)?;
     Ok([kind.strategy.warnings(Some(old), new), tolerated, dropped].concat())
 }
@@ -66,29 +57,53 @@ pub fn update_status(
     context: &Context,
 ) -> Checked<Vec<String>> {
     metadata::prepare_update(old, new);
-    let dropped = disabled_fields::drop_from(kind, new);
+    let dropped = drop_disabled(kind, old, new, context);
     kind.strategy.prepare_status(old, new, context);
     let mut errors = metadata::validate_update(old, new);
-    // Kubernetes asks this twice, once for all kinds and once in each kind's own validation, and clients see both causes.
-    errors.extend_from_within(..);
     errors.extend(metadata::validate(kind, new));
     errors.extend(kind.strategy.validate_status(old, new));
     errors.extend(kind.strategy.validate_status_time(old, new, context));
     refuse(kind, new, errors)?;
-    Ok(dropped)
+    Ok([kind.strategy.status_warnings(new), dropped].concat())
+}
+
+/// Drops the fields of features that are not built from an update. Returns the warnings.
+pub fn drop_disabled(kind: &Kind, old: &Value, new: &mut Value, context: &Context) -> Vec<String> {
+    disabled_fields::drop_from(kind, Some(old), new, context.level)
+}
+
+/// What an update breaks of the rules for clients, unless the stored object breaks it too.
+pub fn added_client_errors(
+    kind: &Kind,
+    old: &Value,
+    new: &Value,
+    context: &Context,
+) -> Vec<FieldError> {
+    (context.client_rules).map_or_default(|rules| added_errors(rules, kind, Some(old), new))
+}
+
+/// The errors of `new` that `old` does not have.
+pub fn added_errors(
+    rules: fn(&Kind, &Value) -> Vec<FieldError>,
+    kind: &Kind,
+    old: Option<&Value>,
+    new: &Value,
+) -> Vec<FieldError> {
+    let known = std::cell::LazyCell::new(|| old.map_or_default(|old| rules(kind, old)));
+    let mut errors = rules(kind, new);
+    errors.retain(|error| !known.contains(error));
+    errors
 }
 
 /// A deletion that does not end at once begins: what that changes in the body. Not to be called again when the grace is only
 /// shortened, for the generation counts the decision and not its haste.
 pub fn begin_delete(kind: &Kind, object: &mut Value) {
-    if kind.generation {
-        let generation = object["metadata"]["generation"]
-            .as_i64()
-            .unwrap_or_default()
-            + 1;
-        if let Some(metadata) = object_at(object, "metadata") {
-            metadata.insert("generation".to_owned(), json!(generation));
-        }
+    let generation = object["metadata"]["generation"].as_i64().unwrap_or(0);
+    // Of some kinds, such as autoscalers, only some objects have a generation.
+    if (kind.generation || generation > 0)
+        && let Some(metadata) = object_at(object, "metadata")
+    {
+        metadata.insert("generation".to_owned(), json!(generation.saturating_add(1)));
     }
     kind.strategy.begin_delete(object);
 }

@@ -38,6 +38,8 @@ fn admit(old: Option<&Value>, mut new: Value) -> (Value, bool) {
         now: NOW.to_owned(),
         user: String::new(),
         suffix: String::new(),
+        level: eventstore::MAX_SUPPORTED_VERSION,
+        is_restore: false,
     };
     defaults::default(POD.schema(), &mut new);
     POD.strategy.default(&mut new);

@@ -13,6 +13,8 @@ use types::json::{entries, items, map_at, text};
 use types::names;
 use types::selector::LabelSelector;
 
+pub use crate::resources::paths::template_path;
+
 pub const CONTAINERS: Column = column(
     "Containers",
     "string",
@@ -31,21 +33,6 @@ const DEFAULT_HISTORY_LIMIT: i64 = 10;
 /// An integer field that is omitted when it is 0.
 pub fn count(value: &Value) -> i64 {
     value.as_i64().unwrap_or_default()
-}
-
-/// The JSON pointer to a resource's pod template.
-pub fn template_path(resource: &str) -> Option<&'static str> {
-    match resource {
-        "podtemplates" => Some("/template"),
-        "batch/cronjobs" => Some("/spec/jobTemplate/spec/template"),
-        "replicationcontrollers"
-        | "apps/replicasets"
-        | "apps/deployments"
-        | "apps/statefulsets"
-        | "apps/daemonsets"
-        | "batch/jobs" => Some("/spec/template"),
-        _ => None,
-    }
 }
 
 /// Sets the defaults of `holder.template`.
