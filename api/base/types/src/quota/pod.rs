@@ -107,6 +107,16 @@ impl PodResources {
         self.totals(&Container::declared)
     }
 
+    /// The totals of a spec's containers, without its pod-level resources and its overhead.
+    pub fn container_totals(spec: &Value) -> ResourceRequirements {
+        let spec = Spec {
+            resources: ResourceRequirements::default(),
+            ..Spec::deserialize(spec).unwrap_or_default()
+        };
+        let status = Status::default();
+        Self { spec, status }.declared()
+    }
+
     /// A quota on CPU or memory cannot count a container that omits them. Lists those of a quota's `names` that some containers
     /// omit, as in `limits.cpu for: a,b`.
     pub fn unspecified(&self, names: &[&Text]) -> Vec<String> {

@@ -17,6 +17,9 @@ const KEY_TYPES: &[&str] = &[
     "ECDSAP384",
     "ECDSAP521",
     "ED25519",
+    "MLDSA44",
+    "MLDSA65",
+    "MLDSA87",
 ];
 
 /// Returns the paths of the source's files.

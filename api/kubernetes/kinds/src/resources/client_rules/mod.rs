@@ -4,18 +4,25 @@
 
 mod certificates;
 mod containers;
+mod devices;
+mod handlers;
+#[cfg(test)]
+mod pod_tests;
 mod resource_claims;
+mod services;
+mod volume_files;
 mod volumes;
 mod windows;
 
 use super::checks::Findings;
 use super::core::persistentvolume::source::validate_names_in;
-use super::core::pod::validation;
-use super::core::pod::workload::template_path;
+use super::core::pod::validation::{self, pod_level};
 use super::metadata::validate_labels;
+use super::paths::pod_spec_path;
 use crate::kind::Kind;
+use eventstore::VERSION_KUBERNETES_1_38;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::error::FieldError;
 use types::json::{entries, items, text};
 use types::names;
@@ -25,8 +32,49 @@ const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 const HINTS_MAX: usize = 8;
 const IPC_SYSCTLS: [&str; 4] = ["kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue."];
 
-/// Finds nothing in a kind that has no such rules.
+/// The rules that refuse a write at a format level. A manifest that release 0.6 took can be applied until the upgrade is finished.
+pub fn at_level(level: u32) -> fn(&Kind, &Value) -> Vec<FieldError> {
+    if level >= VERSION_KUBERNETES_1_38 {
+        validate
+    } else {
+        established
+    }
+}
+
+/// All rules. Finds nothing in a kind that has none.
 pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
+    [established(kind, object), added(kind, object)].concat()
+}
+
+/// The rules that release 0.6 does not have.
+pub fn added(kind: &Kind, object: &Value) -> Vec<FieldError> {
+    let resource = kind.resource();
+    let mut found = Findings::new();
+    if &*resource == "services" {
+        services::validate(object, &mut found);
+    }
+    devices::validate(&resource, object, &mut found);
+    if let Some((spec, path)) = pod_spec(&resource, object) {
+        pod_level::for_clients(spec, &path, &mut found);
+        for key in ["containers", "initContainers"] {
+            for (container, at) in each(spec, &path, key) {
+                handlers::validate(container, spec, &at, &mut found);
+                let at = format!("{at}.resources");
+                pod_level::huge_pages(&container["resources"], &at, &mut found);
+            }
+        }
+        for (volume, at) in each(spec, &path, "volumes") {
+            volume_files::validate(volume, &at, &mut found);
+        }
+        for (term, at) in pod_terms(spec, &path) {
+            repeated_label_keys(term, &at, &mut found);
+        }
+    }
+    found.0
+}
+
+/// The rules that release 0.6 has too.
+fn established(kind: &Kind, object: &Value) -> Vec<FieldError> {
     let resource = kind.resource();
     let mut found = Findings::new();
     match &*resource {
@@ -38,12 +86,7 @@ pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
         "persistentvolumes" => validate_names_in(&object["spec"], "spec", &mut found),
         _ => {}
     }
-    let Some(holder) = template_path(&resource).or((resource == "pods").then_some("")) else {
-        return found.0;
-    };
-    let pointer = format!("{holder}/spec");
-    if let Some(spec) = object.pointer(&pointer) {
-        let path = pointer[1..].replace('/', ".");
+    if let Some((spec, path)) = pod_spec(&resource, object) {
         of_pod(spec, &path, &mut found);
         scheduling(spec, &path, &mut found);
         containers::validate(spec, &path, &mut found);
@@ -52,6 +95,13 @@ pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
         windows::validate(spec, &path, &mut found);
     }
     found.0
+}
+
+/// The spec of a pod or of a template, with its path.
+fn pod_spec<'a>(resource: &str, object: &'a Value) -> Option<(&'a Value, String)> {
+    let path = pod_spec_path(resource)?;
+    let spec = (path.split('.')).try_fold(object, |holder, field| holder.get(field))?;
+    Some((spec, path))
 }
 
 fn of_service(spec: &Value, found: &mut Findings) {
@@ -89,11 +139,7 @@ fn hints(slice: &Value, found: &mut Findings) {
 }
 
 /// The items of the list `holder[key]`, with their paths.
-fn each<'a>(
-    holder: &'a Value,
-    path: &'a str,
-    key: &'a str,
-) -> impl Iterator<Item = (&'a Value, String)> {
+fn each<'a>(holder: &'a Value, path: &str, key: &str) -> impl Iterator<Item = (&'a Value, String)> {
     items(&holder[key])
         .iter()
         .enumerate()
@@ -134,12 +180,9 @@ fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
 
 /// Admission holds a pod's overhead to that of its RuntimeClass, but does not see a template's.
 fn overhead(amounts: &Value, path: &str, found: &mut Findings) {
-    validation::resources(&json!({"limits": amounts}), path, found);
-
-    let has_huge_pages = entries(amounts).any(|(name, _)| name.starts_with("hugepages-"));
-    if has_huge_pages && amounts["cpu"].is_null() && amounts["memory"].is_null() {
-        found.forbidden(path, "HugePages require cpu or memory");
-    }
+    let resources = json!({"limits": amounts});
+    validation::resources(&resources, path, found);
+    pod_level::huge_pages_are_not_alone(&resources, path, found);
 }
 
 fn app_armor(holder: &Value, path: &str, found: &mut Findings) {
@@ -172,19 +215,48 @@ fn scheduling(spec: &Value, path: &str, found: &mut Findings) {
             }
         }
     }
+    for (term, at) in pod_terms(spec, path) {
+        label_keys(term, &at, found);
+    }
+}
+
+/// The affinity terms and spread constraints that select pods, with their paths.
+fn pod_terms<'a>(spec: &'a Value, path: &str) -> Vec<(&'a Value, String)> {
+    let mut terms = Vec::new();
     for key in ["podAffinity", "podAntiAffinity"] {
-        let at = format!("{path}.affinity.{key}");
-        each(&affinity[key], &at, REQUIRED).for_each(|(term, at)| label_keys(term, &at, found));
-        for (term, at) in each(&affinity[key], &at, PREFERRED) {
-            label_keys(
-                &term["podAffinityTerm"],
-                &format!("{at}.podAffinityTerm"),
-                found,
-            );
+        let (affinity, at) = (&spec["affinity"][key], format!("{path}.affinity.{key}"));
+        terms.extend(each(affinity, &at, REQUIRED));
+        for (weighted, at) in each(affinity, &at, PREFERRED) {
+            terms.push((
+                &weighted["podAffinityTerm"],
+                format!("{at}.podAffinityTerm"),
+            ));
         }
     }
-    each(spec, path, "topologySpreadConstraints")
-        .for_each(|(term, at)| label_keys(term, &at, found));
+    terms.extend(each(spec, path, "topologySpreadConstraints"));
+    terms
+}
+
+/// A pod's selector has each key of `matchLabelKeys` once, from the merge. The paths are Kubernetes'.
+fn repeated_label_keys(term: &Value, path: &str, found: &mut Findings) {
+    let keys = || items(&term["matchLabelKeys"]).iter().map(text).zip(0..);
+    let indexes: BTreeMap<&str, usize> = keys().collect();
+    let selector = &term["labelSelector"];
+    let mut seen = BTreeSet::from_iter(entries(&selector["matchLabels"]).map(|it| it.0.as_str()));
+    for expression in items(&selector["matchExpressions"]) {
+        let key = text(&expression["key"]);
+        let is_repeated = !seen.insert(key);
+        if is_repeated && let Some(index) = indexes.get(key) {
+            let why = "exists in both matchLabelKeys and labelSelector";
+            found.invalid(format!("{path}[{index}]"), key, why);
+        }
+    }
+
+    let mismatched = BTreeSet::from_iter(items(&term["mismatchLabelKeys"]).iter().map(text));
+    for (key, index) in keys().filter(|(key, _)| mismatched.contains(key)) {
+        let why = "exists in both matchLabelKeys and mismatchLabelKeys";
+        found.invalid(format!("{path}.matchLabelKeys[{index}]"), key, why);
+    }
 }
 
 fn label_keys(term: &Value, path: &str, found: &mut Findings) {

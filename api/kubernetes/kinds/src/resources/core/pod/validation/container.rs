@@ -427,11 +427,19 @@ pub fn resource_field(reference: &Value, path: &str, found: &mut Findings) {
 
 /// Limits and requests: of standard resources, or of extended ones that can't be shared.
 pub fn resources(resources: &Value, path: &str, found: &mut Findings) {
+    amounts(resources, path, resource_name, found);
+}
+
+/// Checks a resource's name, given its path.
+pub(super) type NameRule = fn(&str, &str, &mut Findings);
+
+/// The limits and requests of a container or of a whole pod.
+pub(super) fn amounts(resources: &Value, path: &str, check_name: NameRule, found: &mut Findings) {
     let (limits, requests) = (&resources["limits"], &resources["requests"]);
     for (kind, amounts) in [("limits", limits), ("requests", requests)] {
         for (name, amount) in entries(amounts) {
             let at = format!("{path}.{kind}[{name}]");
-            resource_name(name, &at, found);
+            check_name(name, &at, found);
             let Some(quantity) = Quantity::from_json(amount) else {
                 continue;
             };
@@ -482,6 +490,13 @@ fn resource_name(name: &str, path: &str, found: &mut Findings) {
     if !name.contains('/') && !standard {
         found.invalid(path, name, "must be a standard resource for containers");
     }
+}
+
+/// Whether a container may name this resource.
+pub(super) fn is_resource(name: &str) -> bool {
+    let mut found = Findings::new();
+    resource_name(name, "", &mut found);
+    found.0.is_empty()
 }
 
 /// Devices and huge pages are had whole and are not lent.

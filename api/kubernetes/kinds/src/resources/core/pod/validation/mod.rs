@@ -3,12 +3,14 @@
 mod combinations;
 mod container;
 mod handler;
+pub(crate) mod pod_level;
 mod scheduling;
 mod security;
 pub(crate) mod volume;
 
 pub use container::resources;
 pub use scheduling::{node_selector, toleration};
+pub use security::id as user_id;
 pub use volume::{descending, host_path, no_way_up};
 
 use crate::resources::checks::{Findings, range};
@@ -82,7 +84,12 @@ fn spec(spec: &Value, path: &str, is_pod: bool, found: &mut Findings) {
         &["Always", "OnFailure", "Never"],
     );
     if !spec["resources"].is_null() {
-        container::resources(&spec["resources"], &format!("{path}.resources"), found);
+        pod_level::for_every_writer(spec, path, found);
+    }
+    // Dropping it would attach a pod that asks for isolation to the network.
+    if !spec["podNetwork"].is_null() {
+        let why = "the NetworkIsolatedPods feature gate is disabled";
+        found.forbidden(format!("{path}.podNetwork"), why);
     }
     dns(spec, path, found);
     metadata::validate_labels(

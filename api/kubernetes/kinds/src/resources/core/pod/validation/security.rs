@@ -94,7 +94,7 @@ fn ids(context: &Value, keys: &[&str], path: &str, found: &mut Findings) {
     }
 }
 
-fn id(value: &Value, path: String, found: &mut Findings) {
+pub fn id(value: &Value, path: String, found: &mut Findings) {
     if value.as_i64().is_some_and(|id| !(0..=ID_MAX).contains(&id)) {
         found.invalid(path, value.clone(), range(0, ID_MAX));
     }

@@ -14,7 +14,7 @@ struct Row {
     /// The short name of the type that has the field.
     owner: &'static str,
     field: &'static str,
-    /// `done`, `refused` or `warned`.
+    /// `done`, `refused`, `dropped` or `warned`.
     outcome: &'static str,
     /// A path in the repository, or the end of the warning.
     detail: &'static str,
@@ -124,7 +124,11 @@ mod tests {
         assert_eq!(mismatches(&rows), [""; 0]);
         let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         for row in rows.iter().filter(|row| row.outcome != "warned") {
-            assert!(matches!(row.outcome, "done" | "refused"), "{}", row.outcome);
+            assert!(
+                matches!(row.outcome, "done" | "refused" | "dropped"),
+                "{}",
+                row.outcome
+            );
             assert!(repository.join(row.detail).exists(), "{}", row.detail);
         }
         rows.retain(|row| row.field != "subPathExpr");
@@ -134,7 +138,7 @@ mod tests {
     #[test]
     fn each_unsupported_field_is_named() {
         let pod = json!({"spec": {
-            "containers": [{"resources": {"claims": []}}, {"lifecycle": {"stopSignal": "SIGINT"}}],
+            "containers": [{"resources": {"claims": []}}, {"lifecycle": {"stopSignal": "SIGINT", "preStop": {"tcpSocket": {}}}}],
             "ephemeralContainers": [{"securityContext": {"windowsOptions": {}}}],
             "hostUsers": false,
             "resourceClaims": [{"name": "gpu"}],
@@ -143,9 +147,8 @@ mod tests {
         assert_eq!(
             of_pod(None, &pod),
             [
-                "spec.containers[1].lifecycle.stopSignal: not supported; the image's stop signal is sent",
+                "spec.containers[1].lifecycle.preStop.tcpSocket: not supported; the hook cannot run",
                 "spec.ephemeralContainers[0].securityContext.windowsOptions: not supported; the field is ignored on Linux",
-                "spec.volumes[0].projected.sources[1].podCertificate.user: not supported; files get their default owner",
             ]
         );
     }
