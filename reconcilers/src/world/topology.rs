@@ -2,7 +2,7 @@
 
 use super::{CachedObject, World};
 use eventstore::{Key, Text};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::pod::{PodAffinity, PodAffinityTerm, TopologySpreadConstraint};
 use types::selector::{LabelSelector, Operator, Requirement};
 
@@ -124,9 +124,21 @@ impl PodSelector {
         selector
     }
 
-    /// Adds requirements on `own`'s values of these labels. A key that `own` lacks is ignored.
+    /// Adds requirements on `own`'s values of these labels, unless the API has merged them into the selector. A key that `own` lacks
+    /// is ignored.
     fn compare_with(&mut self, own: &CachedObject, keys: &[Text], operator: Operator) {
-        self.labels.extend(keys.iter().filter_map(|key| {
+        if keys.is_empty() {
+            return;
+        }
+
+        // Only the merge puts a key of `matchLabelKeys` into a valid selector, and its value holds when the pod's label changes.
+        // A user may name a key of `mismatchLabelKeys` there too, so that one is always added.
+        let merged = self.labels.iter().filter(|each| {
+            operator == Operator::In && each.operator == operator && each.values.len() == 1
+        });
+        let merged = BTreeSet::from_iter(merged.map(|each| each.key.clone()));
+        let unmerged = keys.iter().filter(|key| !merged.contains(*key));
+        self.labels.extend(unmerged.filter_map(|key| {
             Some(Requirement {
                 key: key.clone(),
                 operator,
@@ -164,4 +176,44 @@ impl PodSelector {
 fn meets(requirements: &[Requirement], labels: &BTreeMap<Text, Text>) -> bool {
     let mut requirements = requirements.iter();
     requirements.all(|each| each.matches(labels.get(&each.key).map(Text::as_str)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn label_keys_select_the_same_pods_whether_they_are_merged_or_not() {
+        let tenant = |operator: &str, value: &str| json!([{"key": "tenant", "operator": operator, "values": [value]}]);
+        // The list of keys, the selector of a pod of tenant a, and the tenants that it selects.
+        for (list, expressions, expected) in [
+            ("matchLabelKeys", json!([]), "a"),
+            ("matchLabelKeys", tenant("In", "a"), "a"),
+            // The pod was created as one of tenant b.
+            ("matchLabelKeys", tenant("In", "b"), "b"),
+            ("mismatchLabelKeys", json!([]), "b c"),
+            ("mismatchLabelKeys", tenant("NotIn", "a"), "b c"),
+            ("mismatchLabelKeys", tenant("NotIn", "b"), "c"),
+        ] {
+            let term = json!({"labelSelector": {"matchExpressions": expressions}, list: ["tenant"], "topologyKey": "zone"});
+            let pod = json!({
+                "metadata": {"name": "p", "namespace": "n", "labels": {"tenant": "a"}},
+                "spec": {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}},
+            });
+            let key = Key::new("pods", "n", "p");
+            let world = World::of(&[(key.clone(), pod)], &[]);
+            let term = PodTerm::of(world.get(&key).unwrap()).next().unwrap();
+
+            let selected = ["a", "b", "c"].into_iter().filter(|tenant| {
+                let labels = BTreeMap::from([("tenant".into(), (*tenant).into())]);
+                term.selector.matches(&world, &key.namespace, &labels)
+            });
+            assert_eq!(
+                Vec::from_iter(selected).join(" "),
+                expected,
+                "{list} {expressions}"
+            );
+        }
+    }
 }

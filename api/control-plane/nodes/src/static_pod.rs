@@ -17,6 +17,7 @@ pub fn validate_static_pod(object: Value) -> Result<Value, String> {
     }
     let mut object = converted.value;
     (pod::KIND.hooks.default)(&mut object);
+    pod::pod_level::default_to_limits(&mut object["spec"]);
     let mut errors = metadata::validate(&pod::KIND.to_kind(), &object);
     errors.extend((pod::KIND.hooks.validate)(&object));
     if !errors.is_empty() {

@@ -79,7 +79,8 @@ impl PodSpec {
         total.without_zeros()
     }
 
-    /// If the pod has pod-level resources, only these count.
+    /// If the pod has pod-level resources, only these count. The agent places a running pod's cgroup by the result, so it must be the
+    /// same in every release.
     pub fn qos_class(&self) -> QosClass {
         let counted = if self.resources == ResourceRequirements::default() {
             let containers = self.containers.iter().chain(&self.init_containers);

@@ -13,6 +13,7 @@ mod replicas;
 mod requests;
 mod selectors;
 mod status_and_param_rights;
+mod upgrade;
 
 use super::*;
 use crate::plugins::Chain;
@@ -36,6 +37,10 @@ struct Cluster {
 
 impl Cluster {
     fn new(origin: Origin) -> Self {
+        Self::at_level(origin, eventstore::MAX_SUPPORTED_VERSION)
+    }
+
+    fn at_level(origin: Origin, level: u32) -> Self {
         let counter = AtomicU64::new(0);
         let env = Environment {
             requester: None,
@@ -57,7 +62,7 @@ impl Cluster {
         };
         let found = Command::Bootstrap {
             cluster: Default::default(),
-            level: eventstore::MAX_SUPPORTED_VERSION,
+            level,
         };
         assert!(cluster.apply(Vec::new(), found));
         cluster.store(Key::namespace_object("default"), &named("default"));

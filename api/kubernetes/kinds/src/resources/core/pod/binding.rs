@@ -62,6 +62,9 @@ fn bound(pod: &Value, binding: &Value, now: &str) -> Value {
             }
         }
     }
+    if let Some(status) = object_at(&mut pod, "status") {
+        status.shift_remove("nominatedNodeName");
+    }
     let scheduled = Condition::new("PodScheduled", "True", "", "");
     conditions::set(
         &mut pod["status"],
@@ -148,6 +151,13 @@ mod tests {
             bound["status"]["conditions"],
             json!([{"type": "PodScheduled", "status": "True", "lastProbeTime": null, "lastTransitionTime": "now"}, {"type": "Other"}])
         );
+    }
+
+    #[test]
+    fn binding_clears_the_nomination() {
+        let pod = json!({"spec": {}, "status": {"nominatedNodeName": "m"}});
+        let bound = bind(&pod, &json!({"target": {"name": "n"}}), "now").unwrap();
+        assert_eq!(bound["status"].get("nominatedNodeName"), None);
     }
 
     #[test]

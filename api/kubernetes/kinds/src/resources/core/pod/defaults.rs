@@ -9,7 +9,7 @@ const FILE_MODE: i64 = 0o644;
 const TOKEN_EXPIRATION_S: i64 = 3600;
 const GRACE_S: i64 = 30;
 
-/// A pod itself.
+/// A pod itself. What only a new pod gets is in `completion`.
 pub fn pod(object: &mut Value) {
     super::update::pair_addresses(object);
     let Some(spec) = object_at(object, "spec") else {
@@ -35,9 +35,6 @@ pub fn pod(object: &mut Value) {
             }
         }
     }
-    if spec.get("resources").is_some_and(Value::is_object) {
-        requests_from_limits(spec);
-    }
 }
 
 /// The template in a workload's spec.
@@ -56,6 +53,10 @@ fn pod_spec(spec: &mut Map<String, Value>) {
         // The old name of the field is kept in step with the new.
         spec.insert("serviceAccountName".to_owned(), account.clone());
         spec.insert("serviceAccount".to_owned(), account);
+    }
+    // This value means the same as none, and validation refuses every other.
+    if spec.get("podNetwork").is_some_and(|it| it == "Default") {
+        spec.shift_remove("podNetwork");
     }
     set_default_zero(spec, "restartPolicy", "Always");
     set_default(spec, "terminationGracePeriodSeconds", GRACE_S);
@@ -170,7 +171,7 @@ fn is_path_component(text: &str) -> bool {
     text.starts_with(is_plain) && text.ends_with(is_plain) && text.split(is_plain).all(is_separator)
 }
 
-fn requests_from_limits(holder: &mut Map<String, Value>) {
+pub(super) fn requests_from_limits(holder: &mut Map<String, Value>) {
     let Some(resources) = map_at(holder, "resources") else {
         return;
     };

@@ -3,7 +3,7 @@
 use super::update::{difference, is_static, with_spec};
 use crate::kind::{Checked, Context, Kind};
 use crate::resources::checks::Findings;
-use crate::resources::strategy::refuse;
+use crate::resources::strategy::{drop_disabled, refuse};
 use encoding::go::go_quote;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,8 +28,9 @@ pub(super) fn update(
     kind: &Kind,
     old: &Value,
     new: &mut Value,
-    _: &Context,
+    context: &Context,
 ) -> Checked<Vec<String>> {
+    let dropped = drop_disabled(kind, old, new, context);
     let mut spec = old["spec"].clone();
     take_from(&new["spec"], &mut spec, LIST);
     let mut found = with_spec(old, new, spec);
@@ -58,7 +59,7 @@ pub(super) fn update(
         );
     }
     refuse(kind, new, found.0)?;
-    Ok(Vec::new())
+    Ok(dropped)
 }
 
 /// The rules beyond those of every container.

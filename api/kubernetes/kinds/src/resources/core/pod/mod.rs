@@ -2,8 +2,12 @@
 
 pub mod binding;
 pub mod cells;
+mod completion;
 pub mod defaults;
 mod ephemeral;
+mod gated;
+mod label_keys;
+pub mod pod_level;
 mod resize;
 mod restore;
 pub(super) mod update;
@@ -109,7 +113,7 @@ const COLUMNS: &[Column] = &[
         "Node",
         "string",
         1,
-        "NodeName indicates in which node this pod is scheduled. If empty, this pod is a candidate for scheduling by the scheduler defined in schedulerName. Once this field is set, the kubelet for this node becomes responsible for the lifecycle of this pod. This field should not be used to express a desire for the pod to be scheduled on a specific node. https://kubernetes.io/docs/concepts/scheduling-eviction/assign-pod-node/#nodename",
+        "nodeName indicates in which node this pod is scheduled. If empty, this pod is a candidate for scheduling by the scheduler defined in schedulerName. Once this field is set, the kubelet for this node becomes responsible for the lifecycle of this pod. This field should not be used to express a desire for the pod to be scheduled on a specific node. https://kubernetes.io/docs/concepts/scheduling-eviction/assign-pod-node/#nodename",
     ),
     column(
         "Nominated Node",
@@ -121,7 +125,7 @@ const COLUMNS: &[Column] = &[
         "Readiness Gates",
         "string",
         1,
-        "If specified, all readiness gates will be evaluated for pod readiness. A pod is ready when all its containers are ready AND all conditions specified in the readiness gates have status equal to \"True\" More info: https://git.k8s.io/enhancements/keps/sig-network/580-pod-readiness-gates",
+        "readinessGates if specified, all readiness gates will be evaluated for pod readiness. A pod is ready when all its containers are ready AND all conditions specified in the readiness gates have status equal to \"True\" More info: https://git.k8s.io/enhancements/keps/sig-network/580-pod-readiness-gates",
     ),
 ];
 
@@ -162,6 +166,7 @@ fn field(object: &Value, path: &str) -> Option<String> {
 }
 
 fn prepare_create(object: &mut Value, context: &Context) {
+    completion::complete(object, context);
     object["status"] =
         json!({"phase": "Pending", "qosClass": QosClass::of_spec(&object["spec"]).as_str()});
     if !items(&object["spec"]["schedulingGates"]).is_empty() {
@@ -201,6 +206,7 @@ fn covers(toleration: &Value, taint: &str) -> bool {
 fn prepare_update(old: &Value, new: &mut Value, _: &Context) {
     keep_status(old, new);
     keep_admitted(&old["spec"], new);
+    completion::keep_completed(&old["spec"], new);
     let changed = !types::json::equal(&old["spec"], &new["spec"]);
     count_generation(old, new, changed);
 }
@@ -210,7 +216,8 @@ fn keep_admitted(old: &Value, new: &mut Value) {
     let Some(spec) = object_at(new, "spec") else {
         return;
     };
-    for key in ["priority", "preemptionPolicy"] {
+    // A client that does not know pod-level resources leaves them out too.
+    for key in ["priority", "preemptionPolicy", "resources"] {
         if let Some(value) = old.get(key) {
             set_default(spec, key, value.clone());
         }

@@ -1,6 +1,7 @@
 //! How a Pod is restored: a live pod stays on its node, a re-created pod is scheduled again, and a finished pod does not run twice.
 
 use super::TOKEN_VOLUME_PREFIX;
+use super::completion::keep_completed;
 use crate::restore::{Dependents, RestoreHooks};
 use serde_json::{Value, json};
 use types::json::{items, take_from, text};
@@ -16,6 +17,7 @@ impl RestoreHooks for PodRestore {
         take_from(&current["spec"], spec, "nodeName");
         take_from(&current["spec"], spec, "ephemeralContainers");
         keep_token_volume_name(&current["spec"], spec);
+        keep_completed(&current["spec"], restored);
     }
 
     fn prepare_recreate(&self, pod: &mut Value) {

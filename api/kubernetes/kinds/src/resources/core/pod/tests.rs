@@ -1,8 +1,10 @@
 //! A pod's life through its hooks.
 
 use super::*;
+use crate::resources::cases::{Cases, Row, patched};
 use crate::resources::recorded::{context, decoded, messages};
 use crate::resources::strategy;
+use crate::testing::{template, yaml};
 
 fn made(spec: Value) -> Value {
     let mut object = json!({"metadata": {"name": "p", "namespace": "n"}, "spec": spec, "status": {"phase": "Running"}});
@@ -140,7 +142,7 @@ fn what_may_change() {
     new["spec"]["hostname"] = json!("h");
     let detail = update::validate(&old, &new).remove(0).detail;
     assert!(
-        detail.ends_with("previously negative)\n@@ -1,0 +1,1 @@\n+ spec.hostname: \"h\"\n"),
+        detail.ends_with("has scheduling gates)\n@@ -1,0 +1,1 @@\n+ spec.hostname: \"h\"\n"),
         "{detail}"
     );
 }
@@ -197,6 +199,59 @@ fn status_is_the_agents() {
         update::validate_status(&old, &new),
         &["status.podIPs[0] must be a valid IP address"],
     );
+}
+
+#[test]
+fn a_status_neither_changes_the_class_nor_nominates_a_bound_pod() {
+    let cases = Cases::new(&KIND, template("Always"));
+    let nominate = r#"{"status": {"nominatedNodeName": "n"}}"#;
+    let (unbound, bind) = (cases.created("{}"), r#"{"spec": {"nodeName": "m"}}"#);
+    let nominated = cases.updated(strategy::update_status, &unbound, nominate);
+    let bound = patched(&nominated, bind);
+    let rows: &[Row] = &[
+        (nominate, &[]),
+        (r#"{"status": {"nominatedNodeName": null}}"#, &[]),
+        (
+            r#"{"status": {"nominatedNodeName": "other"}}"#,
+            &["status.nominatedNodeName: Forbidden"],
+        ),
+        (
+            r#"{"status": {"qosClass": "Guaranteed"}}"#,
+            &["status.qosClass: Invalid value"],
+        ),
+    ];
+    cases.check_updates(strategy::update_status, &bound, rows);
+}
+
+#[test]
+#[rustfmt::skip]
+fn pod_level_resources_are_defaulted_from_the_containers() {
+    let limited = "{limits: {cpu: 50m, memory: 50Mi}}";
+    // The pod's resources, those of its two containers, and the pod's resources and class as they are stored.
+    for (own, first, second, expected, class) in [
+        ("{}", limited, limited, "{}", "Guaranteed"),
+        (limited, "{}", "{}", "{limits: {cpu: 50m, memory: 50Mi}, requests: {cpu: 50m, memory: 50Mi}}", "Guaranteed"),
+        ("{limits: {cpu: '1', memory: 1Gi}}", limited, limited, "{limits: {cpu: '1', memory: 1Gi}, requests: {cpu: 100m, memory: 100Mi}}", "Burstable"),
+        ("{requests: {cpu: 100m}}", limited, limited, "{limits: {cpu: 100m, memory: 100Mi}, requests: {cpu: 100m, memory: 100Mi}}", "Guaranteed"),
+        ("{requests: {cpu: '1'}}", limited, limited, "{limits: {cpu: '1', memory: 100Mi}, requests: {cpu: '1', memory: 100Mi}}", "Guaranteed"),
+        ("{requests: {cpu: '1'}}", limited, "{}", "{requests: {cpu: '1', memory: 50Mi}}", "Burstable"),
+        ("{requests: {cpu: '1'}}", "{limits: {cpu: '1', hugepages-2Mi: 4Mi}}", "{}", "{limits: {hugepages-2Mi: 4Mi}, requests: {cpu: '1', hugepages-2Mi: 4Mi}}", "Burstable"),
+        // From a stored template that a client could not send: the containers' total is above the limit.
+        ("{limits: {cpu: 60m}}", limited, limited, "{limits: {cpu: 60m}, requests: {cpu: 60m}}", "Burstable"),
+    ] {
+        let container = |name: &str, resources: &str| json!({"name": name, "image": "i", "resources": yaml(resources)});
+        let pod = made(json!({"resources": yaml(own), "containers": [container("a", first), container("b", second)]}));
+        assert_eq!((&pod["spec"]["resources"], text(&pod["status"]["qosClass"])), (&yaml(expected), class), "{own} {first} {second}");
+    }
+}
+
+#[test]
+fn a_mirror_pod_has_the_resources_of_its_static_pod() {
+    let pod = "{metadata: {annotations: {kubernetes.io/config.mirror: a}}, spec: {nodeName: a, resources: {limits: {cpu: '2'}}, \
+               containers: [{name: a, image: a, resources: {requests: {cpu: '1'}}}]}}";
+    let mut pod = decoded(&KIND.to_kind(), yaml(pod));
+    prepare_create(&mut pod, &context());
+    assert_eq!(pod["spec"]["resources"]["requests"], json!({"cpu": "2"}));
 }
 
 #[test]

@@ -11,7 +11,10 @@ use types::names;
 
 const MAY_CHANGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,\
      `spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),\
-     `spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
+     `spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative),\
+     `spec.schedulingGates` (only deletions of existing scheduling gates),\
+     `spec.nodeSelector` (only additions, and only while the pod has scheduling gates),\
+     `spec.affinity.nodeAffinity` (only while the pod has scheduling gates)";
 const DEADLINE_MAX_S: i64 = i32::MAX as i64;
 /// So many differing fields are shown in a refusal.
 const DIFFERENCES_MAX: usize = 20;
@@ -41,6 +44,7 @@ pub fn validate(old: &Value, new: &Value) -> Vec<FieldError> {
     }
     validate_tolerations(before, after, &mut found);
     let mut allowed = after.clone();
+    super::gated::validate_and_revert(before, &mut allowed, &mut found);
     copy_what_may_change(before, &mut allowed);
     if allowed != *before {
         found.forbidden(
@@ -207,6 +211,16 @@ pub fn validate_status(old: &Value, new: &Value) -> Vec<FieldError> {
             nominated,
             names::subdomain(nominated),
         );
+    }
+    let is_bound = !text(&old["spec"]["nodeName"]).is_empty();
+    if is_bound && !nominated.is_empty() && old["status"]["nominatedNodeName"] != nominated {
+        found.forbidden(
+            "status.nominatedNodeName",
+            "may not be set on pods that are already bound to a node",
+        );
+    }
+    if let Some(class) = old["status"].get("qosClass") {
+        found.immutable("status.qosClass", class, &status["qosClass"]);
     }
     let policy = text(&old["spec"]["restartPolicy"]);
     for key in ["containerStatuses", "initContainerStatuses"] {
