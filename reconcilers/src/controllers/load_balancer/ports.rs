@@ -11,6 +11,8 @@ use types::k8s_openapi::api::core::v1::Service;
 
 /// The UDP port of the pod network's VXLAN devices.
 const VXLAN_PORT: i32 = 8472;
+/// The TCP port on which agents and kubelets serve metrics and streams.
+const KUBELET_PORT: i32 = 10250;
 
 /// Why each refused Service was refused. Computed once a round, in one pass over the Services that use the nodes' addresses.
 #[derive(Debug)]
@@ -20,6 +22,7 @@ pub struct PortConflicts(BTreeMap<Key, String>);
 enum User<'a> {
     ApiServers,
     PodNetwork,
+    Nodes,
     NodePort(&'a Key),
     LoadBalancer(&'a Key),
 }
@@ -43,6 +46,7 @@ impl PortConflicts {
             used.insert(("TCP", port), User::ApiServers);
         }
         used.insert(("UDP", VXLAN_PORT), User::PodNetwork);
+        used.insert(("TCP", KUBELET_PORT), User::Nodes);
         // Creation times have whole seconds. Within one second, the Service that has the port keeps it.
         balancers.sort_by_key(|(cached, service)| {
             (
@@ -79,6 +83,7 @@ fn conflict(used: &BTreeMap<(&str, i32), User>, key: &Key, service: &Service) ->
             User::NodePort(own) if own == key => return None,
             User::ApiServers => "the port of the API servers".to_owned(),
             User::PodNetwork => "the VXLAN port of the pod network".to_owned(),
+            User::Nodes => "the port of the nodes' own API".to_owned(),
             User::NodePort(other) => {
                 format!("a node port of Service {}/{}", other.namespace, other.name)
             }

@@ -151,8 +151,9 @@ impl Allocator<'_> {
         let held = old.map_or_default(|old| strategy.claims(old));
         let mut grants = Vec::new();
         let families = self.families(old, new)?;
+        let named = strategy.claims(new);
         for want in strategy.wants(new, &families) {
-            grants.push(self.grant(&want, new, &held, &grants)?);
+            grants.push(self.grant(&want, new, &held, &named, &grants)?);
         }
         if !grants.is_empty() {
             strategy.grant(new, &grants);
@@ -184,11 +185,13 @@ impl Allocator<'_> {
         })
     }
 
+    /// `named`: the claims that the object asks for by value, which no other want may draw.
     fn grant(
         &self,
         want: &Want,
         object: &Value,
         held: &[Claim],
+        named: &[Claim],
         granted: &[Claim],
     ) -> Checked<Claim> {
         let invalid = |error| {
@@ -200,8 +203,10 @@ impl Allocator<'_> {
             )
         };
         let is_free = |claim: &Claim| held.contains(claim) || self.is_free(claim);
-        let if_unused =
-            |claim: Claim| (!granted.contains(&claim) && is_free(&claim)).then_some(claim);
+        let if_unused = |claim: Claim| {
+            let is_used = granted.contains(&claim) || named.contains(&claim);
+            (!is_used && is_free(&claim)).then_some(claim)
+        };
         let draw = |end| self.env.random.below(end);
         match want {
             Want::ServiceAddress {

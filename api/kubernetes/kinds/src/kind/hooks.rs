@@ -27,6 +27,7 @@ pub struct Hooks {
     pub wants: fn(&mut Value, &[bool]) -> Vec<Want>,
     pub grant: fn(&mut Value, &[Claim]),
     pub warnings: fn(Option<&Value>, &Value) -> Vec<String>,
+    pub status_warnings: fn(&Value) -> Vec<String>,
     pub summary: &'static Part,
     pub cells: fn(&Value, now_ms: i64) -> Vec<Value>,
     pub begin_delete: fn(&mut Value),
@@ -56,6 +57,7 @@ impl Hooks {
         wants: |_, _| Vec::new(),
         grant: |_, _| {},
         warnings: |_, _| Vec::new(),
+        status_warnings: |_| Vec::new(),
         summary: &Part::AllBut(&[(
             "metadata",
             Part::AllBut(&[("managedFields", Part::Nothing)]),
@@ -138,6 +140,10 @@ impl Strategy for Hooks {
 
     fn warnings(&self, old: Option<&Value>, new: &Value) -> Vec<String> {
         (self.warnings)(old, new)
+    }
+
+    fn status_warnings(&self, new: &Value) -> Vec<String> {
+        (self.status_warnings)(new)
     }
 
     fn summary(&self) -> &Part {

@@ -79,3 +79,32 @@ fn a_range_is_refused_if_it_is_malformed_or_covers_a_port_of_reckon() {
         }
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_named_node_port_is_never_taken_from_its_holder() {
+    let manual = "type: LoadBalancer, allocateLoadBalancerNodePorts: false";
+    let rows = [
+        (manual, "{port: 80, nodePort: 80}", "already allocated"),
+        (manual, "{port: 80, nodePort: 22}", "not in the valid range"),
+        (manual, "{name: a, port: 1}, {name: b, port: 2, nodePort: 81}", "null 81"),
+        ("type: ExternalName, externalName: a.example", "{port: 80, nodePort: 80}", "80"),
+        ("type: NodePort", "{name: a, port: 1}, {name: b, port: 2, nodePort: 81}", "82 81"),
+        ("type: NodePort", "{name: a, port: 1}, {name: b, port: 2, nodePort: 82}", "81 82"),
+        ("type: NodePort", "{name: a, port: 53}, {name: b, port: 53, protocol: UDP, nodePort: 82}", "82 82"),
+    ];
+    for (fields, ports, expected) in rows {
+        let mut cluster = cluster();
+        set_range(&mut cluster, "80-82").unwrap();
+        create(&mut cluster, "holder", Some(80)).unwrap();
+
+        let written = cluster.create("services", "a", &format!("{{spec: {{{fields}, ports: [{ports}]}}}}"));
+        let found = written.map_or_else(|refusal| refusal, |service| {
+            let ports = service["spec"]["ports"].as_array().unwrap().iter();
+            Vec::from_iter(ports.map(|port| port["nodePort"].to_string())).join(" ")
+        });
+        assert!(found.contains(expected), "{fields} {ports}: {found}");
+        let claim = Key::new(eventstore::Hidden::NodePorts.name(), "", "80");
+        assert_eq!(cluster.state.view().get(&claim).unwrap().to_value()["owner"]["name"], "holder");
+    }
+}

@@ -2,6 +2,7 @@
 
 use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::{Findings, range};
+use crate::resources::networking::addresses::ip_warning;
 use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
@@ -204,11 +205,8 @@ fn validate_port(port: &Value, needs_name: bool, path: &str, found: &mut Finding
 }
 
 fn warnings(_: Option<&Value>, new: &Value) -> Vec<String> {
-    let warning = |(path, address): (String, &Value)| {
-        let given = text(&address["ip"]);
-        let canonical = given.parse::<IpAddr>().ok()?.to_string();
-        (canonical != given).then(|| format!("{path}.ip: IPv6 address {given:?} should be in RFC 5952 canonical format ({canonical:?})"))
-    };
+    let warning =
+        |(path, address): (String, &Value)| ip_warning(&format!("{path}.ip"), text(&address["ip"]));
     addresses(new).into_iter().filter_map(warning).collect()
 }
 

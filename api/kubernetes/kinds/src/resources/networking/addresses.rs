@@ -91,6 +91,43 @@ pub fn interface_address(text: &str) -> Vec<String> {
     }
 }
 
+/// For an accepted address that is not written in its canonical form.
+pub fn ip_warning(path: &str, text: &str) -> Option<String> {
+    let canonical = parse_ip(text)?.to_canonical().to_string();
+    if !ip(text).is_empty() {
+        return Some(format!(
+            "{path}: non-standard IP address {text:?} is invalid: use {canonical:?}"
+        ));
+    }
+
+    (canonical != text).then(|| {
+        format!(
+            "{path}: IPv6 address {text:?} should be in RFC 5952 canonical format ({canonical:?})"
+        )
+    })
+}
+
+/// The same for a CIDR.
+pub fn cidr_warning(path: &str, text: &str) -> Option<String> {
+    let given = parse_cidr(text)?;
+    let canonical = given.trunc().to_string();
+    if given.trunc() != given {
+        let single = IpNet::from(given.addr());
+        return Some(format!(
+            "{path}: CIDR value {text:?} is ambiguous in this context (should be {canonical:?} or \"{single}\"?)"
+        ));
+    }
+    if !cidr(text).is_empty() {
+        return Some(format!(
+            "{path}: non-standard CIDR value {text:?} is invalid: use {canonical:?}"
+        ));
+    }
+
+    (canonical != text).then(|| {
+        format!("{path}: IPv6 CIDR value {text:?} should be in RFC 5952 canonical format ({canonical:?})")
+    })
+}
+
 fn or_not_canonical(messages: Vec<String>, text: &str, canonical: Option<String>) -> Vec<String> {
     match canonical {
         Some(canonical) if messages.is_empty() && canonical != text => {

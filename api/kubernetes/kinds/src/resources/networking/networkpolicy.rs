@@ -168,10 +168,7 @@ fn validate_block(block: &Value, path: &str, found: &mut Findings) {
 }
 
 fn warnings(_: Option<&Value>, policy: &Value) -> Vec<String> {
-    let warning = |(at, cidr): (String, &Value)| {
-        let canonical = addresses::parse_cidr(text(cidr))?.to_string();
-        (*cidr != canonical).then(|| format!("{at}: IPv6 CIDR value {cidr} should be in RFC 5952 canonical format ({canonical:?})"))
-    };
+    let warning = |(at, cidr): (String, &Value)| addresses::cidr_warning(&at, text(cidr));
     let mut warnings = Vec::new();
     for (rules, peers) in DIRECTIONS {
         for (at, rule) in indexed(&policy["spec"][rules], format!("spec.{rules}")) {

@@ -1,7 +1,9 @@
 //! What a service needs to be given: cluster addresses, node ports, a health check port. Which one it gets is the server's
 //! choice; that nobody else gets it is the log's, by a claim in the same proposal.
 
-use super::{HEADLESS, needs_health_check_port, needs_node_port};
+use super::{
+    HEADLESS, has_manual_endpoints, has_node_ports, needs_health_check_port, needs_node_port,
+};
 use crate::kind::{Claim, Want};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -12,6 +14,11 @@ use types::json::{items, object_at, set_default, text};
 /// All that the service holds.
 pub fn claims(object: &Value) -> Vec<Claim> {
     let spec = &object["spec"];
+    // Its ports may name node ports, which are neither allocated nor served.
+    if spec["type"] == "ExternalName" {
+        return Vec::new();
+    }
+
     let addresses = items(&spec["clusterIPs"])
         .iter()
         .filter_map(|ip| text(ip).parse().ok())
@@ -49,10 +56,8 @@ pub fn wants(object: &mut Value, cluster_families: &[bool]) -> Vec<Want> {
             });
         }
     }
-    if needs_node_port(spec) {
-        for (path, fixed, _) in node_ports(spec) {
-            wants.push(Want::NodePort { path, fixed });
-        }
+    for (path, fixed, _) in node_ports(spec) {
+        wants.push(Want::NodePort { path, fixed });
     }
     if needs_health_check_port(spec) {
         wants.push(Want::NodePort {
@@ -76,14 +81,8 @@ pub fn grant(object: &mut Value, grants: &[Claim]) {
         Claim::NodePort(port) => Some(*port),
         Claim::ServiceAddress(_) => None,
     });
-    let (node_ports, health_check) = (
-        if needs_node_port(&object["spec"]) {
-            node_ports(&object["spec"])
-        } else {
-            Vec::new()
-        },
-        needs_health_check_port(&object["spec"]),
-    );
+    let node_ports = node_ports(&object["spec"]);
+    let health_check = needs_health_check_port(&object["spec"]);
     let Some(spec) = object_at(object, "spec") else {
         return;
     };
@@ -107,13 +106,24 @@ pub fn grant(object: &mut Value, grants: &[Claim]) {
 /// share a node port: DNS over TCP and UDP is one thing to those outside.
 fn node_ports(spec: &Value) -> Vec<(String, Option<u16>, Vec<usize>)> {
     let mut shared: Vec<(String, Option<u16>, Vec<usize>)> = Vec::new();
-    // The first entry of `shared` for a port number with this node port, and under None with any.
-    let mut first = BTreeMap::new();
-    for (index, port) in items(&spec["ports"]).iter().enumerate() {
-        let number = port["port"].as_i64().unwrap_or_default();
-        let fixed = port_number(&port["nodePort"]);
-        let at = *first.entry((number, fixed)).or_insert(shared.len());
-        first.entry((number, None)).or_insert(at);
+    if !has_node_ports(spec) {
+        return shared;
+    }
+
+    let ports = items(&spec["ports"]);
+    let named = |port: &Value| Some((port["port"].as_i64(), port_number(&port["nodePort"])?));
+    let first_named = BTreeMap::from_iter(ports.iter().rev().filter_map(named));
+    // The entry of `shared` for each port number and node port.
+    let mut positions = BTreeMap::new();
+    for (index, port) in ports.iter().enumerate() {
+        let number = port["port"].as_i64();
+        let own = port_number(&port["nodePort"]);
+        if own.is_none() && !needs_node_port(spec) {
+            continue;
+        }
+
+        let fixed = own.or_else(|| first_named.get(&number).copied());
+        let at = *positions.entry((number, fixed)).or_insert(shared.len());
         if at == shared.len() {
             shared.push((format!("spec.ports[{index}].nodePort"), fixed, Vec::new()));
         }
@@ -128,13 +138,10 @@ fn port_number(port: &Value) -> Option<u16> {
 
 /// `ipFamilyPolicy` and `ipFamilies`, from what the client said, the addresses it named, and what the cluster has.
 fn settle_families(object: &mut Value, cluster: &[bool]) {
+    let is_manual = has_manual_endpoints(&object["spec"]);
     let Some(spec) = object_at(object, "spec") else {
         return;
     };
-    let headless = spec.get("clusterIP").is_some_and(|ip| ip == HEADLESS);
-    let without_selector = spec
-        .get("selector")
-        .is_none_or(|selector| selector.as_object().is_none_or(|map| map.is_empty()));
     let named: Vec<bool> = spec
         .get("clusterIPs")
         .map_or_default(items)
@@ -148,8 +155,7 @@ fn settle_families(object: &mut Value, cluster: &[bool]) {
         .iter()
         .map(|family| family == "IPv6")
         .collect();
-    // Somebody else writes such a service's endpoints, and may write them in any family.
-    let policy = if headless && without_selector || named.len() > 1 || asked.len() > 1 {
+    let policy = if is_manual || named.len() > 1 || asked.len() > 1 {
         "RequireDualStack"
     } else {
         "SingleStack"
@@ -162,10 +168,7 @@ fn settle_families(object: &mut Value, cluster: &[bool]) {
     }
     let other = !families[0];
     let wants_both = spec["ipFamilyPolicy"] != "SingleStack";
-    if wants_both
-        && families.len() == 1
-        && (cluster.contains(&other) || (headless && without_selector))
-    {
+    if wants_both && families.len() == 1 && (cluster.contains(&other) || is_manual) {
         families.push(other);
     }
     let families: Vec<&str> = families

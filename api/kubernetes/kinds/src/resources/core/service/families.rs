@@ -1,10 +1,10 @@
 //! Checks a Service's IP families against its `ipFamilyPolicy` and the cluster's Service ranges (KEP-563). A family is `true` for IPv6.
 
-use super::HEADLESS;
+use super::has_manual_endpoints;
 use serde_json::Value;
 use std::net::IpAddr;
 use types::error::FieldError;
-use types::json::{entries, items, text};
+use types::json::{items, text};
 
 const POLICY: &str = "spec.ipFamilyPolicy";
 /// The lists with one entry for each family, and what errors call one entry and several.
@@ -82,9 +82,7 @@ fn unconfigured(spec: &Value, cluster: &[bool], restored: bool) -> Vec<FieldErro
             ));
         }
     }
-    // Somebody else writes such a Service's endpoints, in any family.
-    let is_manual = spec["clusterIP"] == HEADLESS && entries(&spec["selector"]).next().is_none();
-    if !errors.is_empty() || is_manual {
+    if !errors.is_empty() || has_manual_endpoints(spec) {
         return errors;
     }
     if spec["ipFamilyPolicy"] == "RequireDualStack" && cluster.len() < 2 && !restored {

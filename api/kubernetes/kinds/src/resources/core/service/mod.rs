@@ -2,15 +2,15 @@
 
 mod claims;
 mod families;
+mod prepare;
 mod restore;
 mod validation;
+mod warnings;
 
-use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
-use crate::resources::strategy::{keep_all_but_status, keep_status};
+use crate::kind::{Column, Hooks, KindRow, NameRule, Subresource};
 use crate::table::{AGE, NAME, age, column, labels, name, or_none};
 use serde_json::{Map, Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
+use types::json::{entries, items, map_at, object_at, set_default, set_default_zero, text};
 
 pub use claims::{address_refused, address_taken, port_out_of_range, port_taken};
 pub use families::admit_families;
@@ -30,15 +30,16 @@ pub static KIND: KindRow = KindRow {
     returns_deleted: true,
     hooks: Hooks {
         default,
-        prepare_create,
-        prepare_update,
-        prepare_status,
+        prepare_create: prepare::create,
+        prepare_update: prepare::update,
         validate: validation::validate,
         validate_update: validation::validate_update,
         validate_status: validation::validate_status,
         claims: claims::claims,
         wants: claims::wants,
         grant: claims::grant,
+        warnings: warnings::of_service,
+        status_warnings: warnings::of_status,
         cells,
         field,
         restore: &restore::ServiceRestore,
@@ -50,6 +51,9 @@ pub static KIND: KindRow = KindRow {
 /// The `clusterIP` of a service that has none: its name stands for its pods' own addresses.
 const HEADLESS: &str = "None";
 const CLIENT_IP_TIMEOUT_S: i64 = 10800;
+pub(crate) const TOPOLOGY_MODE: &str = "service.kubernetes.io/topology-mode";
+/// The deprecated name of that annotation.
+pub(crate) const TOPOLOGY_HINTS: &str = "service.kubernetes.io/topology-aware-hints";
 
 const COLUMNS: &[Column] = &[
     NAME,
@@ -75,14 +79,14 @@ const COLUMNS: &[Column] = &[
         "Port(s)",
         "string",
         0,
-        "The list of ports that are exposed by this service. More info: https://kubernetes.io/docs/concepts/services-networking/service/#virtual-ips-and-service-proxies",
+        "ports is the list of ports that are exposed by this service. More info: https://kubernetes.io/docs/concepts/services-networking/service/#virtual-ips-and-service-proxies",
     ),
     AGE,
     column(
         "Selector",
         "string",
         1,
-        "Route service traffic to pods with label keys and values matching this selector. If empty or not present, the service is assumed to have an external process managing its endpoints, which Kubernetes will not modify. Only applies to types ClusterIP, NodePort, and LoadBalancer. Ignored if type is ExternalName. More info: https://kubernetes.io/docs/concepts/services-networking/service/",
+        "selector routes service traffic to pods with label keys and values matching this selector. If empty or not present, the service is assumed to have an external process managing its endpoints, which Kubernetes will not modify. Only applies to types ClusterIP, NodePort, and LoadBalancer. Ignored if type is ExternalName. More info: https://kubernetes.io/docs/concepts/services-networking/service/",
     ),
 ];
 
@@ -230,6 +234,17 @@ fn is_external(spec: &Map<String, Value>) -> bool {
     }
 }
 
+/// Headless and without a selector. Its endpoints are written by a client, in any IP family.
+pub(crate) fn has_manual_endpoints(spec: &Value) -> bool {
+    spec["clusterIP"] == HEADLESS && entries(&spec["selector"]).next().is_none()
+}
+
+/// Whether the node ports that it names are served.
+fn has_node_ports(spec: &Value) -> bool {
+    matches!(text(&spec["type"]), "NodePort" | "LoadBalancer")
+}
+
+/// Whether a port that names no node port is given one.
 fn needs_node_port(spec: &Value) -> bool {
     match text(&spec["type"]) {
         "NodePort" => true,
@@ -241,168 +256,6 @@ fn needs_node_port(spec: &Value) -> bool {
 /// Only a balancer that must not go through other nodes has to ask which nodes have a pod.
 fn needs_health_check_port(spec: &Value) -> bool {
     spec["type"] == "LoadBalancer" && spec["externalTrafficPolicy"] == "Local"
-}
-
-fn prepare_create(object: &mut Value, _: &Context) {
-    object["status"] = json!({"loadBalancer": {}});
-    pair_addresses(None, object);
-}
-
-fn prepare_update(old: &Value, new: &mut Value, _: &Context) {
-    keep_status(old, new);
-    pair_addresses(Some(old), new);
-    keep_allotted(&old["spec"], new);
-    drop_what_the_type_has_not(&old["spec"], new);
-}
-
-fn prepare_status(old: &Value, new: &mut Value, _: &Context) {
-    keep_all_but_status(old, new);
-}
-
-/// `clusterIP` is the first of `clusterIPs`; a client that knows one of the two fields need not write the other.
-fn pair_addresses(old: Option<&Value>, object: &mut Value) {
-    let nothing = Value::Null;
-    let before = old.map_or(&nothing, |old| &old["spec"]);
-    let Some(spec) = object_at(object, "spec") else {
-        return;
-    };
-    let one = spec.get("clusterIP").map_or_default(text).to_owned();
-    let many = spec.get("clusterIPs").cloned().unwrap_or_default();
-    let many_same = old.is_some() && many == before["clusterIPs"];
-    if one.is_empty() {
-        // The one was wiped, and with it the many, unless these were written anew.
-        if many_same && !text(&before["clusterIP"]).is_empty() {
-            spec.shift_remove("clusterIPs");
-        } else if let Some(first) = many.get(0).cloned() {
-            spec.insert("clusterIP".to_owned(), first);
-        }
-    } else if items(&many).is_empty() {
-        spec.insert("clusterIPs".to_owned(), json!([one]));
-    } else if many_same && before["clusterIP"] != *one {
-        let mut many = many;
-        many[0] = json!(one);
-        spec.insert("clusterIPs".to_owned(), many);
-    }
-}
-
-/// What was allotted and is needed still is kept by an update that doesn't name it.
-fn keep_allotted(old: &Value, new: &mut Value) {
-    let keep_addresses = old["type"] != "ExternalName" && new["spec"]["type"] != "ExternalName";
-    let keep_ports = needs_node_port(old) && needs_node_port(&new["spec"]);
-    let keep_check = needs_health_check_port(old) && needs_health_check_port(&new["spec"]);
-    let Some(spec) = object_at(new, "spec") else {
-        return;
-    };
-    if keep_addresses {
-        set_default_zero(spec, "clusterIP", old["clusterIP"].clone());
-        if spec.get("clusterIP") == old.get("clusterIP") {
-            set_default(spec, "clusterIPs", old["clusterIPs"].clone());
-        }
-        for key in ["ipFamilies", "ipFamilyPolicy"] {
-            set_default(spec, key, old[key].clone());
-        }
-    }
-    if keep_ports {
-        let mut taken: BTreeSet<i64> = spec
-            .get("ports")
-            .map_or_default(items)
-            .iter()
-            .filter_map(|port| port["nodePort"].as_i64())
-            .collect();
-        let identity = |number: Option<&Value>, protocol: Option<&Value>| {
-            (
-                number.and_then(Value::as_i64),
-                protocol.map(|one| text(one).to_owned()),
-            )
-        };
-        let earlier = items(&old["ports"]).iter().rev();
-        let earlier = BTreeMap::from_iter(earlier.map(|port| {
-            (
-                identity(port.get("port"), port.get("protocol")),
-                port["nodePort"].as_i64(),
-            )
-        }));
-        for port in spec
-            .get_mut("ports")
-            .and_then(Value::as_array_mut)
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_object_mut)
-        {
-            let before = earlier.get(&identity(port.get("port"), port.get("protocol")));
-            if let Some(&Some(before)) = before
-                && port.get("nodePort").is_none()
-                && taken.insert(before)
-            {
-                port.insert("nodePort".to_owned(), json!(before));
-            }
-        }
-    }
-    if keep_check {
-        set_default_zero(
-            spec,
-            "healthCheckNodePort",
-            old["healthCheckNodePort"].clone(),
-        );
-    }
-    spec.retain(|_, value| !value.is_null());
-}
-
-/// A change of type wipes what the new type has not, unless the client has just written it.
-fn drop_what_the_type_has_not(old: &Value, new: &mut Value) {
-    let (ports_gone, check_gone) = (
-        needs_node_port(old) && !needs_node_port(&new["spec"]),
-        needs_health_check_port(old) && !needs_health_check_port(&new["spec"]),
-    );
-    let Some(spec) = object_at(new, "spec") else {
-        return;
-    };
-    let mut gone: Vec<&str> = Vec::new();
-    let was_external = old.as_object().is_some_and(is_external);
-    if old["type"] != "ExternalName" && spec["type"] == "ExternalName" {
-        gone.extend([
-            "clusterIP",
-            "clusterIPs",
-            "ipFamilies",
-            "ipFamilyPolicy",
-            "internalTrafficPolicy",
-        ]);
-    }
-    if check_gone {
-        gone.push("healthCheckNodePort");
-    }
-    if old["type"] == "LoadBalancer" && spec["type"] != "LoadBalancer" {
-        gone.extend(["allocateLoadBalancerNodePorts", "loadBalancerClass"]);
-    }
-    if was_external && !is_external(spec) {
-        gone.push("externalTrafficPolicy");
-    }
-    for key in gone {
-        if spec.get(key) == old.get(key) {
-            spec.shift_remove(key);
-        }
-    }
-    if ports_gone {
-        let node_ports = |ports: &[Value]| {
-            ports
-                .iter()
-                .map(|port| port["nodePort"].as_i64())
-                .collect::<Vec<_>>()
-        };
-        let same =
-            node_ports(items(&old["ports"])) == node_ports(spec.get("ports").map_or_default(items));
-        for port in spec
-            .get_mut("ports")
-            .and_then(Value::as_array_mut)
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_object_mut)
-        {
-            if same {
-                port.shift_remove("nodePort");
-            }
-        }
-    }
 }
 
 #[cfg(test)]

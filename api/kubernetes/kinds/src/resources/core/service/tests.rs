@@ -3,7 +3,9 @@
 use super::*;
 use crate::kind::{Claim, Want};
 use crate::resources::recorded::{context, decoded, messages};
+use crate::resources::sample::Sample;
 use crate::resources::strategy;
+use crate::testing::patched;
 
 /// Defaults, checks and grants addresses from 10.96.0.9 and ports from 30001 on, as a server would.
 fn create(spec: Value) -> Value {
@@ -251,6 +253,123 @@ fn validation() {
         validation::validate_status(&old, &balanced),
         &["status.loadBalancer.ingress[0].ip must be a valid IP"],
     );
+}
+
+/// A Service with its addresses and ports.
+fn stored(spec: &str) -> Sample {
+    let plain = Sample::new(&KIND, "{spec: {ports: [{port: 80}]}}");
+    let mut sample = plain.with(&format!("{{spec: {{{spec}}}}}"));
+    grant_all(&mut sample.stored);
+    sample
+}
+
+#[test]
+#[rustfmt::skip]
+fn new_services_are_validated_as_in_kubernetes() {
+    Sample::new(&KIND, "{spec: {ports: [{port: 80}]}}").check_creates(&[
+        ("{spec: {type: LoadBalancer, ports: [{port: 10250}]}}", &[]),
+        ("{spec: {clusterIPs: [10.96.0.7]}}", &["spec.clusterIPs: must be empty when `clusterIP`"]),
+        ("{spec: {clusterIP: 10.96.0.7, clusterIPs: [10.96.0.8]}}", &["spec.clusterIPs: first value must match"]),
+        ("{spec: {clusterIP: 10.96.0.07}}", &["spec.clusterIPs[0]: leading 0s"]),
+        ("{spec: {clusterIP: '::ffff:10.96.0.7'}}", &["spec.clusterIPs[0]: IPv4-mapped"]),
+        ("{spec: {clusterIP: None, clusterIPs: [None, 10.96.0.7]}}", &["spec.clusterIPs: first and only value"]),
+        ("{spec: {clusterIP: 10.96.0.7, clusterIPs: [10.96.0.7, None]}}", &["spec.clusterIPs[1]: valid IP"]),
+        ("{spec: {clusterIP: 10.96.0.7, ipFamilies: [IPv6], sessionAffinity: Always}}", &["spec.clusterIPs[0]: expected an IPv6"]),
+        ("{spec: {ipFamilies: [IPv4, IPv4], ipFamilyPolicy: ''}}", &["spec.ipFamilies[1]: Duplicate", "spec.ipFamilyPolicy: Unsupported"]),
+        ("{spec: {externalIPs: ['::', 127.0.0.1, 192.0.2.07]}}", &["spec.externalIPs[0]: unspecified (::)", "spec.externalIPs[1]: loopback", "spec.externalIPs[2]: leading 0s"]),
+        ("{spec: {loadBalancerSourceRanges: [all]}}", &["spec.LoadBalancerSourceRanges: may only", "spec.LoadBalancerSourceRanges[0]: valid CIDR"]),
+        ("{spec: {sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 86401}}}}", &["spec.sessionAffinityConfig.clientIP.timeoutSeconds: less than 86400"]),
+        ("{spec: {type: ExternalName, externalName: a, internalTrafficPolicy: Near}}", &["spec.internalTrafficPolicy: Unsupported"]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn updates_are_validated_as_in_kubernetes() {
+    stored("clusterIP: None, ipFamilyPolicy: SingleStack").check_updates(&[
+        ("{spec: {ipFamilies: [IPv6]}}", &[]),
+        ("{spec: {clusterIP: 10.96.0.7}}", &["spec.clusterIPs[0]: may not change"]),
+    ]);
+    stored("").check_updates(&[
+        ("{spec: {clusterIP: '', clusterIPs: [], ipFamilies: []}}", &[]),
+        ("{spec: {ipFamilies: [IPv6]}}", &["spec.clusterIPs[0]: expected an IPv6"]),
+        ("{spec: {clusterIP: 'fd00::7', ipFamilies: [IPv6]}}", &["spec.clusterIPs[0]: may not change", "spec.ipFamilies[0]: may not change"]),
+        ("{spec: {type: ExternalName, externalName: a, clusterIP: null}}", &[]),
+        ("{spec: {type: ExternalName, externalName: a, clusterIP: 10.96.0.7}}", &["spec.clusterIPs: may not be set"]),
+    ]);
+    stored("type: LoadBalancer, externalTrafficPolicy: Local").check_updates(&[
+        ("{spec: {healthCheckNodePort: null}}", &[]),
+        ("{spec: {healthCheckNodePort: 31000}}", &["spec.healthCheckNodePort: immutable"]),
+        ("{spec: {loadBalancerClass: a}}", &["spec.loadBalancerClass: may not change"]),
+        ("{spec: {type: ClusterIP, ports: [{port: 80, nodePort: 31000}]}}", &["spec.ports[0].nodePort: may not be used"]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn an_update_keeps_and_drops_node_ports_as_in_kubernetes() {
+    let balancer = stored("type: LoadBalancer, ports: [{name: a, port: 1}, {name: b, port: 2}]");
+    let manual = balancer.updated("{spec: {allocateLoadBalancerNodePorts: false}}");
+    for (old, patch, expected) in [
+        (&balancer, "ports: [{name: b, port: 1}, {name: a, port: 3}]", "30002 30001"),
+        (&balancer, "ports: [{name: c, port: 1}, {name: d, port: 4}]", "30001 null"),
+        (&balancer, "ports: [{name: a, port: 1}, {name: b, port: 2, nodePort: 30001}]", "null 30001"),
+        (&balancer, "type: ClusterIP, ports: [{name: b, port: 2, nodePort: 30002}]", "null"),
+        (&manual, "selector: {a: b}", "30001 30002"),
+        (&manual, "ports: [{name: a, port: 1}]", "null"),
+        (&manual, "type: ClusterIP", "null null"),
+    ] {
+        let new = old.updated(&format!("{{spec: {{{patch}}}}}")).stored;
+        let ports = items(&new["spec"]["ports"]).iter().map(|port| port["nodePort"].to_string());
+        assert_eq!(Vec::from_iter(ports).join(" "), expected, "{patch}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn only_a_load_balancer_has_ingress_addresses() {
+    let ingress = |entry: &str| format!("{{status: {{loadBalancer: {{ingress: [{{{entry}}}]}}}}}}");
+    let (address, balancer) = (ingress("ip: 192.0.2.9"), stored("type: LoadBalancer"));
+    balancer.check_status_updates(&[
+        (&ingress("ip: '::ffff:192.0.2.9'"), &["status.loadBalancer.ingress[0].ip: IPv4-mapped"]),
+        (&ingress("hostname: 192.0.2.09"), &["status.loadBalancer.ingress[0].hostname: not an IP address"]),
+        (&ingress("hostname: a, ipMode: VIP"), &["status.loadBalancer.ingress[0].ipMode: may not be specified"]),
+    ]);
+    let changed = balancer.with_status(&address).updated("{spec: {type: NodePort}}");
+    assert_eq!(changed.stored["status"], json!({"loadBalancer": {}}));
+
+    let mut plain = stored("");
+    plain.check_status_updates(&[(&address, &["status.loadBalancer.ingress: may only be used"])]);
+    plain.stored = patched(&plain.stored, &address);
+    plain.check_status_updates(&[("{metadata: {labels: {a: b}}}", &[]), ("{status: null}", &[])]);
+
+    let mut loud = decoded(&KIND.to_kind(), patched(&balancer.stored, &ingress("ip: '2001:DB8::1'")));
+    let warnings = strategy::update_status(&KIND.to_kind(), &balancer.stored, &mut loud, &context());
+    assert!(warnings.unwrap()[0].starts_with("status.loadBalancer.ingress[0]: IPv6 address"));
+}
+
+#[test]
+#[rustfmt::skip]
+fn ignored_and_deprecated_fields_are_warned_of() {
+    let rows: [(&str, &[&str]); 9] = [
+        ("type: LoadBalancer, loadBalancerIP: 192.0.2.7, loadBalancerSourceRanges: [10.0.0.0/8], trafficDistribution: PreferSameZone", &[]),
+        ("externalIPs: ['2001:DB8::7']", &["spec.externalIPs[0]: IPv6 address \"2001:DB8::7\" should be", "spec.externalIPs is deprecated"]),
+        ("clusterIP: None, externalIPs: [192.0.2.7], sessionAffinity: ClientIP", &["spec.externalIPs is ignored for headless", "spec.SessionAffinity is ignored"]),
+        ("clusterIP: None, loadBalancerIP: 192.0.2.07", &["spec.loadBalancerIP is ignored", "spec.loadBalancerIP: non-standard IP address \"192.0.2.07\" is invalid: use \"192.0.2.7\""]),
+        ("type: LoadBalancer, loadBalancerSourceRanges: [10.0.0.1/8]", &["spec.loadBalancerSourceRanges[0]: CIDR value \"10.0.0.1/8\" is ambiguous in this context (should be \"10.0.0.0/8\" or \"10.0.0.1/32\"?)"]),
+        ("type: LoadBalancer, loadBalancerSourceRanges: ['FD00::/8']", &["spec.loadBalancerSourceRanges[0]: IPv6 CIDR value"]),
+        ("type: ExternalName, externalName: a, externalIPs: [192.0.2.7]", &["spec.externalIPs is ignored when"]),
+        ("externalName: a", &["spec.externalName is ignored when"]),
+        ("trafficDistribution: PreferClose", &["spec.trafficDistribution: \"PreferClose\" is deprecated"]),
+    ];
+    for (spec, expected) in rows {
+        let found = stored(spec).warnings();
+        let fits = found.iter().zip(expected).all(|(found, start)| found.starts_with(start));
+        assert!(fits && found.len() == expected.len(), "{spec}: {found:#?}");
+    }
+
+    let hinted = stored("").updated(&format!("{{metadata: {{annotations: {{{TOPOLOGY_HINTS}: Auto}}}}}}"));
+    assert!(hinted.warnings()[0].contains("is deprecated, please use"));
 }
 
 #[test]

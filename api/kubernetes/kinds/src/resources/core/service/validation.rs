@@ -1,8 +1,11 @@
-//! What a Service may say (Kubernetes: `ValidateService`, `ValidateServiceUpdate`).
+//! Validates a Service, an update of it and its status, in Kubernetes' order. `client_rules` has the rules that stored Services may break.
 
 use super::{HEADLESS, is_external, needs_health_check_port};
-use crate::resources::checks::{Findings, range};
+use crate::resources::checks::{Findings, IMMUTABLE, range};
+use crate::resources::core::endpoints::validate_reachable;
+use crate::resources::formats::indexed;
 use crate::resources::metadata;
+use crate::resources::networking::addresses;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -10,54 +13,52 @@ use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 
-const KUBELET_PORT: i64 = 10250;
 const AFFINITY_MAX_S: i64 = 86400;
 const TYPES: &[&str] = &["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 const PROTOCOLS: &[&str] = &["SCTP", "TCP", "UDP"];
 const FAMILIES: &[&str] = &["IPv4", "IPv6"];
 const POLICIES: &[&str] = &["PreferDualStack", "RequireDualStack", "SingleStack"];
 const TRAFFIC_POLICIES: &[&str] = &["Cluster", "Local"];
+const ONLY_FOR_BALANCERS: &str = "may only be used when `type` is 'LoadBalancer'";
 
 pub fn validate(object: &Value) -> Vec<FieldError> {
     let spec = &object["spec"];
-    let mut found = Findings::new();
-    let headless = items(&spec["clusterIPs"]).len() == 1 && spec["clusterIPs"][0] == HEADLESS;
-    if items(&spec["ports"]).is_empty() && !headless && spec["type"] != "ExternalName" {
+    // Kubernetes checks these before it allocates, and stops there.
+    let mut found = validate_cluster_addresses(spec);
+    if !found.0.is_empty() {
+        return found.0;
+    }
+
+    let ports = items(&spec["ports"]);
+    if ports.is_empty() && !is_headless(spec) && spec["type"] != "ExternalName" {
         found.required("spec.ports", "");
     }
-    validate_type(spec, headless, &mut found);
-    validate_ports(spec, &mut found);
+    validate_fields_of_type(spec, &mut found);
+    let mut names_seen = HashSet::new();
+    for (path, port) in indexed(&spec["ports"], "spec.ports") {
+        validate_port(port, &path, ports.len() > 1, &mut names_seen, &mut found);
+    }
+
     metadata::validate_labels(&spec["selector"], "spec.selector", &mut found);
     validate_affinity(spec, &mut found);
-    validate_addresses(spec, &mut found);
+    validate_external_ips(spec, &mut found);
+    found.one_of("spec.type", &spec["type"], TYPES);
+    validate_port_uses(spec, &mut found);
+    validate_balancer(spec, &mut found);
     validate_policies(spec, &mut found);
     found.0
 }
 
-fn validate_type(spec: &Value, headless: bool, found: &mut Findings) {
+fn is_headless(spec: &Value) -> bool {
+    items(&spec["clusterIPs"]) == [HEADLESS]
+}
+
+fn validate_fields_of_type(spec: &Value, found: &mut Findings) {
     match text(&spec["type"]) {
-        "LoadBalancer" => {
-            for (index, port) in items(&spec["ports"]).iter().enumerate() {
-                if port["port"] == KUBELET_PORT {
-                    found.invalid(
-                        format!("spec.ports[{index}]"),
-                        KUBELET_PORT,
-                        format!("may not expose port {KUBELET_PORT} externally since it is used by kubelet"),
-                    );
-                }
-            }
-            if headless {
-                found.invalid(
-                    "spec.clusterIPs[0]",
-                    HEADLESS,
-                    "may not be set to 'None' for LoadBalancer services",
-                );
-            }
-        }
-        "NodePort" if headless => found.invalid(
+        type_ @ ("LoadBalancer" | "NodePort") if is_headless(spec) => found.invalid(
             "spec.clusterIPs[0]",
             HEADLESS,
-            "may not be set to 'None' for NodePort services",
+            format!("may not be set to 'None' for {type_} services"),
         ),
         "ExternalName" => {
             for key in ["clusterIPs", "ipFamilies", "ipFamilyPolicy"] {
@@ -75,39 +76,35 @@ fn validate_type(spec: &Value, headless: bool, found: &mut Findings) {
         }
         _ => {}
     }
-    found.one_of("spec.type", &spec["type"], TYPES);
 }
 
-fn validate_ports(spec: &Value, found: &mut Findings) {
-    let ports = items(&spec["ports"]);
-    let mut names_seen = HashSet::new();
+/// Each port and each node port is used once for a protocol, and a ClusterIP has no node port.
+fn validate_port_uses(spec: &Value, found: &mut Findings) {
+    let ports = || indexed(&spec["ports"], "spec.ports");
+    let with_node_port =
+        || ports().filter(|(_, port)| port["nodePort"].as_i64().is_some_and(|it| it != 0));
+    if spec["type"] == "ClusterIP" {
+        for (path, _) in with_node_port() {
+            let why = "may not be used when `type` is 'ClusterIP'";
+            found.forbidden(format!("{path}.nodePort"), why);
+        }
+    }
+
     let mut seen = HashSet::new();
-    let mut node_ports = HashSet::new();
-    for (index, port) in ports.iter().enumerate() {
-        let path = format!("spec.ports[{index}]");
-        validate_port(port, &path, ports.len() > 1, &mut names_seen, found);
+    for (path, port) in with_node_port() {
+        if !seen.insert((text(&port["protocol"]), port["nodePort"].as_i64())) {
+            found.duplicate(format!("{path}.nodePort"), port["nodePort"].clone());
+        }
+    }
+
+    seen.clear();
+    for (path, port) in ports() {
         let protocol = text(&port["protocol"]);
-        let key = (protocol, &port["port"]);
-        if seen.contains(&key) {
+        if !seen.insert((protocol, port["port"].as_i64())) {
             // Kubernetes prints its own struct here.
             let shown = json!({"Name": "", "Protocol": protocol, "AppProtocol": null, "Port": port["port"], "TargetPort": 0, "NodePort": 0});
-            found.duplicate(&*path, shown);
+            found.duplicate(path, shown);
         }
-        seen.insert(key);
-        let node_port = &port["nodePort"];
-        if node_port.as_i64().unwrap_or_default() == 0 {
-            continue;
-        }
-        if spec["type"] == "ClusterIP" {
-            found.forbidden(
-                format!("{path}.nodePort"),
-                "may not be used when `type` is 'ClusterIP'",
-            );
-        }
-        if node_ports.contains(&(protocol, node_port)) {
-            found.duplicate(format!("{path}.nodePort"), node_port.clone());
-        }
-        node_ports.insert((protocol, node_port));
     }
 }
 
@@ -170,7 +167,7 @@ fn validate_affinity(spec: &Value, found: &mut Findings) {
                 found.invalid(
                     "spec.sessionAffinityConfig.clientIP.timeoutSeconds",
                     timeout.clone(),
-                    format!("must be greater than 0 and less than or equal to {AFFINITY_MAX_S}"),
+                    format!("must be greater than 0 and less than {AFFINITY_MAX_S}"),
                 );
             }
         }
@@ -184,84 +181,104 @@ fn validate_affinity(spec: &Value, found: &mut Findings) {
     }
 }
 
-fn validate_addresses(spec: &Value, found: &mut Findings) {
-    let families = items(&spec["ipFamilies"]);
-    for (index, family) in families.iter().enumerate() {
-        let path = format!("spec.ipFamilies[{index}]");
-        if !FAMILIES.contains(&text(family)) {
-            found.not_supported(&*path, family.clone(), FAMILIES);
-        }
-        if families[..index].contains(family) {
-            found.duplicate(path, family.clone());
-        }
-    }
-    if !spec["ipFamilyPolicy"].is_null() {
-        found.one_of("spec.ipFamilyPolicy", &spec["ipFamilyPolicy"], POLICIES);
-    }
-    if spec["type"] != "ExternalName" {
-        validate_cluster_addresses(spec, found);
-    }
-    for (index, address) in items(&spec["externalIPs"]).iter().enumerate() {
-        let (path, value) = (format!("spec.externalIPs[{index}]"), text(address));
-        match value.parse::<IpAddr>() {
-            Err(_) => found.all(&path, value, names::ip(value)),
-            Ok(ip) if ip.is_unspecified() => {
-                found.invalid(path, value, "may not be unspecified (0.0.0.0 or ::)")
+fn validate_external_ips(spec: &Value, found: &mut Findings) {
+    for (path, given) in indexed(&spec["externalIPs"], "spec.externalIPs") {
+        match text(given).parse::<IpAddr>() {
+            Err(_) => found.has_format(path, given, addresses::ip),
+            Ok(ip) if ip.is_unspecified() || ip.is_loopback() => {
+                validate_reachable(ip, text(given), &path, found)
             }
-            Ok(ip) if ip.is_loopback() => found.invalid(
-                path,
-                value,
-                "may not be in the loopback range (127.0.0.0/8, ::1/128)",
-            ),
             Ok(_) => {}
         }
     }
 }
 
-fn validate_cluster_addresses(spec: &Value, found: &mut Findings) {
-    let (one, many) = (text(&spec["clusterIP"]), items(&spec["clusterIPs"]));
-    match many.first() {
-        None if !one.is_empty() => return found.required("spec.clusterIPs", ""),
-        Some(first) if text(first) != one => {
-            found.invalid(
-                "spec.clusterIPs",
-                spec["clusterIPs"].clone(),
-                "first value must match `clusterIP`",
-            );
-        }
-        _ => {}
+/// `clusterIP`, `clusterIPs`, `ipFamilies` and `ipFamilyPolicy`.
+fn validate_cluster_addresses(spec: &Value) -> Findings {
+    const PATH: &str = "spec.clusterIPs";
+    let mut found = Findings::new();
+    if spec["type"] == "ExternalName" {
+        return found;
     }
-    for (index, address) in many.iter().enumerate() {
-        let path = format!("spec.clusterIPs[{index}]");
-        let value = text(address);
-        if value == HEADLESS {
-            if many.len() > 1 {
-                found.invalid(path, value, "'None' must be the first and only value");
-            }
-            continue;
+
+    let list = &spec["clusterIPs"];
+    match (text(&spec["clusterIP"]), items(list).first()) {
+        ("", None) => {}
+        ("", Some(_)) => {
+            let why = "must be empty when `clusterIP` is not specified";
+            found.invalid(PATH, list.clone(), why);
         }
-        found.all(&path, value, names::ip(value));
-        let (Ok(ip), Some(family)) = (value.parse::<IpAddr>(), spec["ipFamilies"].get(index))
-        else {
-            continue;
-        };
-        if ip.is_ipv6() != (family == "IPv6") {
-            found.invalid(
-                path,
-                value,
-                format!(
-                    "expected an {} value as indicated by `ipFamilies[{index}]`",
-                    text(family)
-                ),
-            );
+        (_, None) => found.required(PATH, ""),
+        (primary, Some(first)) if first == primary => {}
+        (_, Some(_)) => found.invalid(PATH, list.clone(), "first value must match `clusterIP`"),
+    }
+    validate_families(spec, &mut found);
+
+    let errors_before = found.0.len();
+    for (index, address) in items(list).iter().enumerate() {
+        if index > 0 || address != HEADLESS {
+            found.has_format(format!("{PATH}[{index}]"), address, addresses::ip);
+        } else if !is_headless(spec) {
+            let why = "'None' must be the first and only value";
+            found.invalid(PATH, list.clone(), why);
         }
     }
-    if many.len() > 2 {
-        found.invalid(
-            "spec.clusterIPs",
-            spec["clusterIPs"].clone(),
-            "may only hold up to 2 values",
-        );
+    let are_addresses = found.0.len() == errors_before && !is_headless(spec);
+    if items(list).len() > 2 {
+        found.invalid(PATH, list.clone(), "may only hold up to 2 values");
+    }
+    if are_addresses {
+        validate_families_of_addresses(spec, &mut found);
+    }
+    found
+}
+
+fn validate_families(spec: &Value, found: &mut Findings) {
+    let mut seen = HashSet::new();
+    for (path, family) in indexed(&spec["ipFamilies"], "spec.ipFamilies") {
+        found.supported_if_set(&*path, family, FAMILIES);
+        if !seen.insert(text(family)) {
+            found.duplicate(path, family.clone());
+        }
+    }
+    found.supported_if_set("spec.ipFamilyPolicy", &spec["ipFamilyPolicy"], POLICIES);
+}
+
+fn validate_families_of_addresses(spec: &Value, found: &mut Findings) {
+    let pairs = items(&spec["clusterIPs"])
+        .iter()
+        .zip(items(&spec["ipFamilies"]));
+    for (index, (address, family)) in pairs.enumerate() {
+        let (address, family) = (text(address), text(family));
+        if FAMILIES.contains(&family) && address.contains(':') != (family == "IPv6") {
+            found.invalid(
+                format!("spec.clusterIPs[{index}]"),
+                address,
+                format!("expected an {family} value as indicated by `ipFamilies[{index}]`"),
+            );
+        }
+    }
+}
+
+fn validate_balancer(spec: &Value, found: &mut Findings) {
+    // Kubernetes names the field in its Go spelling.
+    const RANGES: &str = "spec.LoadBalancerSourceRanges";
+    let is_balancer = spec["type"] == "LoadBalancer";
+    let ranges = &spec["loadBalancerSourceRanges"];
+    if !is_balancer && !items(ranges).is_empty() {
+        found.forbidden(RANGES, ONLY_FOR_BALANCERS);
+    }
+    for (path, given) in indexed(ranges, RANGES) {
+        let cidr = text(given).trim();
+        if !names::cidr(cidr).is_empty() {
+            found.all(&path, cidr, addresses::cidr(cidr));
+        }
+    }
+
+    for key in ["allocateLoadBalancerNodePorts", "loadBalancerClass"] {
+        if !is_balancer && !spec[key].is_null() {
+            found.forbidden(format!("spec.{key}"), ONLY_FOR_BALANCERS);
+        }
     }
 }
 
@@ -276,13 +293,7 @@ fn validate_policies(spec: &Value, found: &mut Findings) {
             "may only be set for externally-accessible services",
         );
     }
-    if !spec["internalTrafficPolicy"].is_null() {
-        found.one_of(
-            "spec.internalTrafficPolicy",
-            &spec["internalTrafficPolicy"],
-            TRAFFIC_POLICIES,
-        );
-    }
+
     let check = &spec["healthCheckNodePort"];
     if !check.is_null() && !needs_health_check_port(spec) {
         found.invalid(
@@ -291,106 +302,80 @@ fn validate_policies(spec: &Value, found: &mut Findings) {
             "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'",
         );
     }
-    if spec["type"] != "LoadBalancer" {
-        for key in ["allocateLoadBalancerNodePorts", "loadBalancerClass"] {
-            if !spec[key].is_null() {
-                found.forbidden(
-                    format!("spec.{key}"),
-                    "may only be used when `type` is 'LoadBalancer'",
-                );
-            }
-        }
-    }
-    for (index, source) in items(&spec["loadBalancerSourceRanges"]).iter().enumerate() {
-        let value = text(source).trim();
-        found.all(
-            &format!("spec.loadBalancerSourceRanges[{index}]"),
-            value,
-            names::cidr(value),
-        );
-    }
-    if spec["type"] != "LoadBalancer" && !items(&spec["loadBalancerSourceRanges"]).is_empty() {
-        found.forbidden(
-            "spec.LoadBalancerSourceRanges",
-            "may only be used when `type` is 'LoadBalancer'",
-        );
-    }
+
+    let inside = &spec["internalTrafficPolicy"];
+    found.supported_if_set("spec.internalTrafficPolicy", inside, TRAFFIC_POLICIES);
 }
 
-/// Addresses may come and go with the type `ExternalName`, and a second may be added or dropped; no other change.
+/// Addresses come and go with the type `ExternalName`, and a second one may be added or dropped. A headless Service may change its families.
 pub fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     const SET: &str = "may not change once set";
     let (old, new) = (&old["spec"], &new["spec"]);
     let mut found = Findings::new();
+    // `validate` reports these, and Kubernetes goes no further.
+    if !validate_cluster_addresses(new).0.is_empty() {
+        return found.0;
+    }
+
+    let changed = |key: &str| {
+        let pairs = items(&old[key]).iter().zip(items(&new[key])).enumerate();
+        Vec::from_iter(pairs.filter_map(|(index, (old, new))| (old != new).then_some(index)))
+    };
     if old["type"] != "ExternalName" && new["type"] != "ExternalName" {
-        for key in ["clusterIPs", "ipFamilies"] {
-            let (before, after) = (items(&old[key]), items(&new[key]));
-            for (index, (before, after)) in before.iter().zip(after).enumerate() {
-                if before != after {
-                    found.invalid(format!("spec.{key}[{index}]"), new[key].clone(), SET);
-                    break;
-                }
-            }
-            if !before.is_empty() && after.is_empty() && key == "clusterIPs" {
-                found.invalid(
-                    "spec.clusterIPs[0]",
-                    new[key].clone(),
-                    "primary clusterIP can not be unset",
-                );
-            }
+        for index in changed("clusterIPs") {
+            let path = format!("spec.clusterIPs[{index}]");
+            found.invalid(path, new["clusterIPs"].clone(), SET);
+        }
+        if !is_headless(old) && !is_headless(new) && !changed("ipFamilies").is_empty() {
+            found.invalid("spec.ipFamilies[0]", new["ipFamilies"].clone(), SET);
         }
     }
-    if old["type"] == "LoadBalancer"
-        && new["type"] == "LoadBalancer"
-        && old["loadBalancerClass"] != new["loadBalancerClass"]
+
+    let class = &new["loadBalancerClass"];
+    let stays_balancer = old["type"] == "LoadBalancer" && new["type"] == "LoadBalancer";
+    if stays_balancer && old["loadBalancerClass"] != *class {
+        found.invalid("spec.loadBalancerClass", class.clone(), SET);
+    }
+    if needs_health_check_port(old)
+        && needs_health_check_port(new)
+        && old["healthCheckNodePort"] != new["healthCheckNodePort"]
     {
-        found.invalid(
-            "spec.loadBalancerClass",
-            new["loadBalancerClass"].clone(),
-            SET,
-        );
+        found.forbidden("spec.healthCheckNodePort", IMMUTABLE);
     }
     found.0
 }
 
-pub fn validate_status(_: &Value, new: &Value) -> Vec<FieldError> {
+/// What the stored status already has is accepted again.
+pub fn validate_status(old: &Value, new: &Value) -> Vec<FieldError> {
+    const PATH: &str = "status.loadBalancer.ingress";
+    let [before, ingress] = [old, new].map(|it| &it["status"]["loadBalancer"]["ingress"]);
     let mut found = Findings::new();
-    for (index, ingress) in items(&new["status"]["loadBalancer"]["ingress"])
-        .iter()
-        .enumerate()
-    {
-        let path = format!("status.loadBalancer.ingress[{index}]");
-        let (ip, hostname) = (text(&ingress["ip"]), text(&ingress["hostname"]));
-        if !ip.is_empty() {
-            found.all(&format!("{path}.ip"), ip, names::ip(ip));
+    if new["spec"]["type"] != "LoadBalancer" {
+        if !items(ingress).is_empty() && ingress != before {
+            found.forbidden(PATH, "may only be used when `spec.type` is 'LoadBalancer'");
         }
-        if !hostname.is_empty() {
-            found.all(
-                &format!("{path}.hostname"),
-                hostname,
-                names::subdomain(hostname),
-            );
-            if hostname.parse::<IpAddr>().is_ok() {
-                found.invalid(
-                    format!("{path}.hostname"),
-                    hostname,
-                    "must be a DNS name, not an IP address",
-                );
-            }
+        return found.0;
+    }
+
+    let known: HashSet<&str> = items(before).iter().map(|it| text(&it["ip"])).collect();
+    for (path, entry) in indexed(ingress, PATH) {
+        let (ip, hostname) = (text(&entry["ip"]), text(&entry["hostname"]));
+        if !known.contains(ip) {
+            found.format_unless_empty(format!("{path}.ip"), &entry["ip"], addresses::ip);
         }
-        match (ip.is_empty(), ingress["ipMode"].as_str()) {
-            (true, Some(_)) => found.forbidden(
-                format!("{path}.ipMode"),
-                "may not be specified when `ip` is not set",
-            ),
-            (false, None) => found.required(
-                format!("{path}.ipMode"),
-                "must be specified when `ip` is set",
-            ),
-            (false, Some("VIP" | "Proxy")) | (true, None) => {}
-            (false, Some(mode)) => {
-                found.not_supported(format!("{path}.ipMode"), mode, &["Proxy", "VIP"])
-            }
+
+        let at = format!("{path}.ipMode");
+        match (ip.is_empty(), entry["ipMode"].is_null()) {
+            (true, true) => {}
+            (true, false) => found.forbidden(at, "may not be specified when `ip` is not set"),
+            (false, true) => found.required(at, "must be specified when `ip` is set"),
+            (false, false) => found.supported_if_set(at, &entry["ipMode"], &["Proxy", "VIP"]),
+        }
+
+        let at = format!("{path}.hostname");
+        found.format_unless_empty(&at, &entry["hostname"], names::subdomain);
+        if addresses::parse_ip(hostname).is_some() {
+            found.invalid(at, hostname, "must be a DNS name, not an IP address");
         }
     }
     found.0
