@@ -1,13 +1,15 @@
 //! Signs a CertificateSigningRequest. Unlike a join, it keeps the request's subject and alternative names, so the caller must check those.
 
 use super::{Authority, Now, issued, set_validity};
+use kinds::resources::certificates::request::ml_dsa::ParameterSet;
 use rcgen::{
-    CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType,
-    SubjectPublicKeyInfo,
+    CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, PublicKeyData, SanType,
+    SignatureAlgorithm,
 };
 use std::net::IpAddr;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::prelude::X509CertificationRequest;
+use x509_parser::x509::SubjectPublicKeyInfo;
 
 /// For clock skew. From `SHORT_S` on it is part of the lifetime, as in Kubernetes.
 pub(super) const BACKDATE_S: i64 = 300;
@@ -23,6 +25,35 @@ pub(crate) struct Terms {
     pub purpose: Purpose,
     pub key_usages: Vec<KeyUsagePurpose>,
     pub ttl_s: i64,
+}
+
+/// The key of a request. rcgen can certify an ML-DSA key, but does not recognize one in DER.
+struct RequestedKey<'a> {
+    algorithm: &'static SignatureAlgorithm,
+    bytes: &'a [u8],
+}
+
+impl<'a> RequestedKey<'a> {
+    fn read(key: &'a SubjectPublicKeyInfo) -> Result<Self, rcgen::Error> {
+        let algorithm = match ParameterSet::of_key(key) {
+            Some(ParameterSet::MlDsa44) => &rcgen::PKCS_ML_DSA_44,
+            Some(ParameterSet::MlDsa65) => &rcgen::PKCS_ML_DSA_65,
+            Some(ParameterSet::MlDsa87) => &rcgen::PKCS_ML_DSA_87,
+            None => rcgen::SubjectPublicKeyInfo::from_der(key.raw)?.algorithm(),
+        };
+        let bytes = &*key.subject_public_key.data;
+        Ok(Self { algorithm, bytes })
+    }
+}
+
+impl PublicKeyData for RequestedKey<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.bytes
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.algorithm
+    }
 }
 
 impl Authority {
@@ -50,7 +81,7 @@ impl Authority {
             now.unix_s - BACKDATE_S..ends_s.min(self.ends_s),
         );
         let failed = |error: rcgen::Error| error.to_string();
-        let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(failed)?;
+        let key = RequestedKey::read(&info.subject_pki).map_err(failed)?;
         params.extended_key_usages = vec![match terms.purpose {
             Purpose::Client => ExtendedKeyUsagePurpose::ClientAuth,
             Purpose::Serving => ExtendedKeyUsagePurpose::ServerAuth,

@@ -22,13 +22,16 @@ pub fn authority() -> (Authority, String) {
 
 /// A PEM request for a new key.
 pub(crate) fn request(name: &str, group: &str, hosts: &[&str]) -> String {
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    request_for(&key, name, group, hosts)
+}
+
+pub(crate) fn request_for(key: &KeyPair, name: &str, group: &str, hosts: &[&str]) -> String {
     let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
     let mut params = CertificateParams::new(hosts).unwrap();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     let subject = &mut params.distinguished_name;
     subject.push(DnType::OrganizationName, group);
-    let request =
-        params.serialize_request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
-    request.unwrap().pem().unwrap()
+    params.serialize_request(key).unwrap().pem().unwrap()
 }

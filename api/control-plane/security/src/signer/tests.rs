@@ -1,10 +1,11 @@
 //! What the signers issue and refuse, what is approved, and when requests are deleted.
 
 use super::*;
-use crate::authority::testing::{NOW, NOW_S, YEAR_S, authority, request};
+use crate::authority::testing::{NOW, NOW_S, YEAR_S, authority, request, request_for};
 use crate::authority::{Issued, check};
 use crate::revocation::{PeerVerifier, Revocation, RevocationList, Target};
 use eventstore::Time;
+use rcgen::PublicKeyData;
 use rustls::client::danger::ServerCertVerifier;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};
@@ -84,6 +85,31 @@ fn no_signer_yields_a_certificate_that_can_act_as_a_peer() {
         (issued.name.as_str(), issued.is_server),
         ("server-1", false)
     );
+}
+
+#[test]
+fn each_signer_certifies_ml_dsa_and_p521_keys() {
+    let (authority, ca_pem) = authority();
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(NOW_S as u64));
+    let rows: [(_, _, &[&str], _); 4] = [
+        (&rcgen::PKCS_ML_DSA_44, CLIENT, &[], AS_CLIENT),
+        (&rcgen::PKCS_ML_DSA_65, NODE, &[], AS_CLIENT),
+        (&rcgen::PKCS_ML_DSA_87, SERVING, &["a"], AS_SERVER),
+        (&rcgen::PKCS_ECDSA_P521_SHA512, CLIENT, &[], AS_CLIENT),
+    ];
+    for (algorithm, signer, hosts, usages) in rows {
+        let key = rcgen::KeyPair::generate_for(algorithm).unwrap();
+        let request = request_for(&key, "system:node:a", "system:nodes", hosts);
+        let mut spec = spec(signer, NODE_A, hosts, usages);
+        spec["request"] = STANDARD.encode(request).into();
+
+        let signed = Signer::of(&spec).unwrap().sign(&spec, &authority, 600, NOW);
+        let chain = [CertificateDer::from_pem_slice(signed.unwrap().as_bytes()).unwrap()];
+        let (_, certificate) = x509_parser::parse_x509_certificate(&chain[0]).unwrap();
+        assert_eq!(certificate.public_key().raw, key.subject_public_key_info());
+        let is_client = check::verify_chain(&chain, ca_pem.as_bytes(), now).is_ok();
+        assert_eq!(is_client, usages == AS_CLIENT, "{signer}");
+    }
 }
 
 #[test]

@@ -146,11 +146,19 @@ fn validate_create(request: &Value) -> Vec<FieldError> {
     found.0
 }
 
+/// The DER bytes of the request for a key.
+fn stub(spec: &Value) -> Vec<u8> {
+    let der = BASE64_STANDARD.decode(text(&spec["stubPKCS10Request"]));
+    der.unwrap_or_default()
+}
+
+pub(crate) fn has_ml_dsa_key(spec: &Value) -> bool {
+    pem::has_ml_dsa_key(&stub(spec))
+}
+
 /// The requested key, if the stub proves that its sender holds it.
 fn public_key(spec: &Value) -> Result<Vec<u8>, String> {
-    let der = BASE64_STANDARD
-        .decode(text(&spec["stubPKCS10Request"]))
-        .unwrap_or_default();
+    let der = stub(spec);
     if der.len() > STUB_BYTES_MAX {
         return Err(format!("may have at most {STUB_BYTES_MAX} bytes"));
     }
@@ -159,7 +167,7 @@ fn public_key(spec: &Value) -> Result<Vec<u8>, String> {
     if matches!(key.parsed(), Ok(PublicKey::RSA(it)) if ![3072, 4096].contains(&it.key_size())) {
         return Err("an RSA key must have 3072 or 4096 bits".to_owned());
     }
-    pem::verify_signature(&stub)?;
+    pem::verify_signature(&stub).map_err(|why| format!("invalid signature: {why}"))?;
     Ok(key.subject_public_key.data.to_vec())
 }
 

@@ -1,7 +1,9 @@
-//! The rules of ClusterTrustBundles and PodCertificateRequests.
+//! The rules of ClusterTrustBundles and PodCertificateRequests, and of ML-DSA keys in both kinds of requests.
 
-use super::{pod_request, trust_bundle};
+use super::{pod_request, request, trust_bundle};
+use crate::resources::level_gate::first_added;
 use crate::resources::sample::Sample;
+use crate::testing::signing_request;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
@@ -111,8 +113,12 @@ fn a_request_proves_its_key_and_cannot_change() {
 
 #[test]
 fn a_signer_answers_once_with_a_certificate_that_fits() {
-    let [key, other] =
-        [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
+    check_answers(&rcgen::PKCS_ECDSA_P256_SHA256);
+    check_answers(&rcgen::PKCS_ML_DSA_87);
+}
+
+fn check_answers(algorithm: &'static rcgen::SignatureAlgorithm) {
+    let [key, other] = [(); 2].map(|()| KeyPair::generate_for(algorithm).unwrap());
     let condition = |name: &str| {
         format!(
             "{{type: {name}, status: 'True', reason: A, message: '', lastTransitionTime: '2026-01-02T03:00:00Z'}}"
@@ -175,4 +181,44 @@ fn a_signer_answers_once_with_a_certificate_that_fits() {
         request.with_status(&good).row(),
         "a|p|s|n1|a.io/b|Issued|<none>"
     );
+}
+
+fn as_pem(der: &[u8]) -> String {
+    let body = BASE64_STANDARD.encode(der);
+    let pem =
+        format!("-----BEGIN CERTIFICATE REQUEST-----\n{body}\n-----END CERTIFICATE REQUEST-----\n");
+    format!("request: '{}'", BASE64_STANDARD.encode(pem))
+}
+
+#[test]
+#[rustfmt::skip]
+fn an_ml_dsa_key_is_proven_can_only_sign_and_needs_the_finished_upgrade() {
+    let classic = Sample::new(&request::KIND, &signing_request::fields("example.com/a"));
+    let classic_pod = request(&KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap());
+    for algorithm in [&rcgen::PKCS_ML_DSA_44, &rcgen::PKCS_ML_DSA_65, &rcgen::PKCS_ML_DSA_87] {
+        let key = KeyPair::generate_for(algorithm).unwrap();
+        let der = CertificateParams::default().serialize_request(&key).unwrap().der().to_vec();
+        let mut forged = der.clone();
+        forged[der.len() - 200] ^= 1;
+        // The signature's identifier, which the signature does not cover, names another parameter set.
+        let mut misnamed = der.clone();
+        let last = der.windows(4).rposition(|it| it == [0x65, 0x03, 0x04, 0x03]).unwrap() + 4;
+        misnamed[last] = if der[last] == 17 { 18 } else { 17 };
+
+        let signing = classic.with(&format!("{{spec: {{{}, usages: [digital signature, client auth]}}}}", as_pem(&der)));
+        signing.check_creates(&[
+            (&format!("{{spec: {{{}}}}}", as_pem(&forged)), &["spec.request: ML-DSA verification failure"]),
+            (&format!("{{spec: {{{}}}}}", as_pem(&misnamed)), &["spec.request: ML-DSA verification failure"]),
+            ("{spec: {usages: [crl sign]}}", &[]),
+            ("{spec: {usages: [client auth]}}", &["spec.usages: at least one of [cert sign content commitment crl sign digital signature]"]),
+            ("{spec: {usages: [digital signature, key encipherment]}}", &["spec.usages[1]: are not allowed"]),
+        ]);
+        let pod = request(&key);
+        pod.check_creates(&[(&format!("{{spec: {{{}}}}}", stub(&key, 1)), &["spec.stubPKCS10Request: invalid signature"])]);
+
+        for (row, older, newer) in [(&request::KIND, &classic, &signing), (&pod_request::KIND, &classic_pod, &pod)] {
+            let is_gated = |sample: &Sample| first_added(&row.to_kind(), None, &sample.stored).is_some();
+            assert_eq!([is_gated(older), is_gated(newer)], [false, true], "{}", row.kind);
+        }
+    }
 }

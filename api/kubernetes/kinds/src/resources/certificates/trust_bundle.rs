@@ -93,7 +93,7 @@ fn check_roots(text: &str) -> Result<(), String> {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable(
+    found.declared_immutable(
         "spec.signerName",
         &old["spec"]["signerName"],
         &new["spec"]["signerName"],

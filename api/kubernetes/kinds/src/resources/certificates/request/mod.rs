@@ -1,5 +1,6 @@
 //! CertificateSigningRequest: a request for an X.509 certificate from a named signer. Admission records who asked.
 
+pub mod ml_dsa;
 pub mod pem;
 mod status;
 #[cfg(test)]
@@ -90,9 +91,14 @@ const COLUMNS: &[Column] = &[
         "SignerName",
         "string",
         0,
-        "Requested signer for the request. It is a qualified name in the form: `scope-hostname.io/name`. If empty, it will be defaulted:\n 1. If it's a kubelet client certificate, it is assigned\n    \"kubernetes.io/kube-apiserver-client-kubelet\".\n 2. If it's a kubelet serving certificate, it is assigned\n    \"kubernetes.io/kubelet-serving\".\n 3. Otherwise, it is assigned \"kubernetes.io/legacy-unknown\".\nDistribution of trust for signers happens out of band. You can select on this field using `spec.signerName`.",
+        "signerName is the requested signer for the request. It is a qualified name in the form: `scope-hostname.io/name`. If empty, it will be defaulted:\n 1. If it's a kubelet client certificate, it is assigned\n    \"kubernetes.io/kube-apiserver-client-kubelet\".\n 2. If it's a kubelet serving certificate, it is assigned\n    \"kubernetes.io/kubelet-serving\".\n 3. Otherwise, it is assigned \"kubernetes.io/legacy-unknown\".\nDistribution of trust for signers happens out of band. You can select on this field using `spec.signerName`.",
     ),
-    column("Requestor", "string", 0, "Base64-encoded PKCS#10 CSR data"),
+    column(
+        "Requestor",
+        "string",
+        0,
+        "request is Base64-encoded PKCS#10 CSR data",
+    ),
     column(
         "RequestedDuration",
         "string",
@@ -135,6 +141,10 @@ fn cells(request: &Value, now_ms: i64) -> Vec<Value> {
     ]
 }
 
+pub(crate) fn has_ml_dsa_key(spec: &Value) -> bool {
+    pem::request_der(&spec["request"]).is_ok_and(|der| pem::has_ml_dsa_key(&der))
+}
+
 fn validate(request: &Value) -> Vec<FieldError> {
     let (spec, mut found) = (&request["spec"], Findings::new());
     if let Err(why) = pem::verify(&spec["request"]) {
@@ -145,6 +155,9 @@ fn validate(request: &Value) -> Vec<FieldError> {
         found.supported_if_set(at, usage, USAGES);
     }
     found.distinct("spec.usages", "", items(&spec["usages"]).iter());
+    if has_ml_dsa_key(spec) {
+        ml_dsa::validate_usages(&spec["usages"], &mut found);
+    }
     validate_signer(text(&spec["signerName"]), "spec.signerName", &mut found);
     if let Some(seconds @ ..EXPIRATION_MIN_S) = spec["expirationSeconds"].as_i64() {
         found.invalid(

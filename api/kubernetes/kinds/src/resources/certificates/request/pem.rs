@@ -1,5 +1,6 @@
 //! Reads the PEM data of a signing request and of its issued certificates.
 
+use super::ml_dsa::ParameterSet;
 use aws_lc_rs::signature::{ECDSA_P521_SHA512_ASN1, UnparsedPublicKey};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -11,7 +12,7 @@ use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest, X
 use x509_parser::public_key::PublicKey;
 
 const RSA_BYTES_MIN: usize = 2048 / 8;
-const UNSUPPORTED: &str = "the key or signature algorithm is not supported: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384 and SHA-256 or SHA-384, or with P-521 and SHA-512, or Ed25519";
+const UNSUPPORTED: &str = "the key or signature algorithm is not supported: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384 and SHA-256 or SHA-384, or with P-521 and SHA-512, Ed25519, or ML-DSA";
 
 /// The blocks of a base64 field, up to the first that is malformed.
 fn blocks(field: &Value) -> Vec<Pem> {
@@ -40,8 +41,14 @@ pub fn verify(field: &Value) -> Result<(), String> {
 }
 
 pub(crate) fn verify_signature(request: &X509CertificationRequest) -> Result<(), String> {
-    let key = request.certification_request_info.subject_pki.parsed();
-    let why = match (request.verify_signature(), key) {
+    let key = &request.certification_request_info.subject_pki;
+    match ParameterSet::of_key(key) {
+        Some(set) if set.verifies(request) => return Ok(()),
+        Some(_) => return Err("x509: ML-DSA verification failure".to_owned()),
+        None => {}
+    }
+
+    let why = match (request.verify_signature(), key.parsed()) {
         (Ok(()), _) => return Ok(()),
         (Err(_), _) if is_signed_with_p521(request) => return Ok(()),
         (Err(X509Error::SignatureUnsupportedAlgorithm), _) => UNSUPPORTED,
@@ -51,6 +58,13 @@ pub(crate) fn verify_signature(request: &X509CertificationRequest) -> Result<(),
         (Err(_), _) => "x509: Ed25519 verification failure",
     };
     Err(why.to_owned())
+}
+
+/// False also for a malformed request.
+pub fn has_ml_dsa_key(der: &[u8]) -> bool {
+    parse(der).is_ok_and(|request| {
+        ParameterSet::of_key(&request.certification_request_info.subject_pki).is_some()
+    })
 }
 
 /// x509-parser does not verify this curve.

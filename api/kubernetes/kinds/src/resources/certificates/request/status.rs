@@ -105,7 +105,6 @@ pub(super) fn validate(old: &Value, new: &Value) -> Vec<FieldError> {
 
 fn validate_conditions(old: &Value, new: &Value, found: &mut Findings) {
     let conditions = &new["status"]["conditions"];
-    let mut first_decision = None;
     for (at, condition) in indexed(conditions, PATH) {
         let name = text(&condition["type"]);
         found.requires_fields(&at, condition, &["type"]);
@@ -115,13 +114,17 @@ fn validate_conditions(old: &Value, new: &Value, found: &mut Findings) {
             &["False", "True", "Unknown"]
         };
         found.one_of(format!("{at}.status"), &condition["status"], states);
-        if DECISIONS.contains(&name) && *first_decision.get_or_insert(name) != name {
-            found.invalid(
-                PATH,
-                name,
-                "Approved and Denied conditions are mutually exclusive",
-            );
-        }
+    }
+    if DECISIONS
+        .iter()
+        .all(|it| find(&new["status"], it).is_some())
+    {
+        let [approved, denied] = DECISIONS.map(|it| format!(r#"conditions[{{"type": "{it}"}}]"#));
+        found.invalid(
+            PATH,
+            format!("{{{approved}, {denied}}}"),
+            format!("must specify at most one of: `{approved}`, `{denied}`"),
+        );
     }
     found.distinct(
         PATH,

@@ -124,7 +124,7 @@ fn a_request_is_approved_and_then_issued() {
     approve(
         &pending,
         &conditions(&["Approved", "Denied"]),
-        &["status.conditions: mutually exclusive"],
+        &["status.conditions: at most one of"],
     );
     approve(
         &pending,
