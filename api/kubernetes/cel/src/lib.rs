@@ -27,6 +27,7 @@ mod resource_type;
 pub mod rules;
 mod schema;
 mod scope;
+pub mod shard;
 #[cfg(test)]
 mod tests;
 mod time;
@@ -36,6 +37,7 @@ mod value;
 pub use budget::Budget;
 pub use environment::Environment;
 pub use error::Error;
+pub use parse::calls_method;
 pub use program::Program;
 pub use schema::Schema;
 pub use scope::{Inputs, Scope, Variable};

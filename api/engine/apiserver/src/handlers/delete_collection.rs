@@ -23,7 +23,8 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let options = DeleteRequest::read(call)?;
     let selection = Selection::read(&call.query, target)?;
     let view = read::view(call, None).await?;
-    let metadata = read::list_metadata(view.revision);
+    let mut metadata = read::list_metadata(view.revision);
+    selection.add_shard_info(&mut metadata, accept.form);
     let moment = Moment::now(view);
     let objects = read::select(&moment, target, &selection).await?;
     let request = call.request();

@@ -147,6 +147,7 @@ pub(crate) async fn list(
             metadata["remainingItemCount"] = json!(remaining);
         }
     }
+    selection.add_shard_info(&mut metadata, accept.form);
     let reply = Reply::list(
         accept,
         &target.kind,

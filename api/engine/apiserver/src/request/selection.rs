@@ -1,18 +1,22 @@
-//! Which objects a list or a watch is about: label and field selectors over stored bytes.
+//! Which objects a list or a watch is about: label, field and shard selectors over stored bytes.
 //!
 //! Only what a selector asks for is parsed: names come from the key, labels from metadata alone, other fields from the object's summary.
 
+use super::negotiate::Form;
 use super::{Query, Target};
 
+use cel::shard::{Field, ShardSelector};
 use eventstore::{AnyLabel, Key, LabelId, Object, PODS, StoredLabels, Text, View};
 use kinds::kind::{Conversion, Kind};
 use kinds::selector::{FieldSelector, FieldTerm};
 
+use serde_json::{Value, json};
 use std::cell::LazyCell;
 use std::ops::Bound;
 use std::sync::Arc;
 use types::error::StatusError;
 use types::selector::{LabelSelector, Labels, Operator};
+use uuid::fmt::Hyphenated;
 
 const NODE_NAME: &str = "spec.nodeName";
 /// How many requirements of a selector use the index, and how many values one of those can have.
@@ -30,6 +34,7 @@ pub(crate) struct Selection {
     fields: FieldSelector,
     /// A field beyond the key is named.
     whole: bool,
+    shard: Option<ShardSelector>,
 }
 
 impl Selection {
@@ -51,15 +56,25 @@ impl Selection {
             labels,
             fields,
             whole,
+            shard: read_shard(query)?,
         })
     }
 
     /// Selects everything.
     pub fn is_empty(&self) -> bool {
-        self.labels.is_empty() && self.fields.is_empty()
+        self.labels.is_empty() && self.fields.is_empty() && self.shard.is_none()
     }
 
-    /// The part of the selection that an object's key decides, and that is therefore the same in every version.
+    /// Tells the client in a list's metadata which shard the list has. As in Kubernetes, a table does not say it.
+    pub fn add_shard_info(&self, metadata: &mut Value, form: Form) {
+        if let Some(shard) = &self.shard
+            && form != Form::Table
+        {
+            metadata["shardInfo"] = json!({"selector": shard.to_string()});
+        }
+    }
+
+    /// The part of the selection that an object's key and uid decide, and that is therefore the same in every version.
     pub fn by_key(&self) -> Self {
         let mut fields = self.fields.clone();
         fields.terms.retain(|term| in_key(&term.field));
@@ -69,6 +84,7 @@ impl Selection {
             indexed: self.indexed.clone(),
             fields,
             whole: false,
+            shard: self.shard.clone(),
         }
     }
 
@@ -138,6 +154,12 @@ impl Selection {
     }
 
     pub fn matches(&self, object: &Object) -> bool {
+        if let Some(shard) = &self.shard
+            && !is_in_shard(shard, object)
+        {
+            return false;
+        }
+
         let strategy = &self.kind.strategy;
         let summary = LazyCell::new(|| object.part(strategy.summary()));
         let field = |name: &str| match name {
@@ -150,6 +172,25 @@ impl Selection {
             return false;
         }
         self.labels.is_empty() || self.labels.matches(Stored(StoredLabels::of(object)))
+    }
+}
+
+fn read_shard(query: &Query) -> Result<Option<ShardSelector>, StatusError> {
+    match query.text("shardSelector") {
+        "" => Ok(None),
+        source => ShardSelector::parse(source)
+            .map(Some)
+            .map_err(|error| StatusError::bad_request(format!("invalid shard selector: {error}"))),
+    }
+}
+
+fn is_in_shard(shard: &ShardSelector, object: &Object) -> bool {
+    match shard.field {
+        Field::Namespace => shard.contains(&object.key.namespace),
+        Field::Uid => {
+            let mut text = [0; Hyphenated::LENGTH];
+            shard.contains(object.uid().as_hyphenated().encode_lower(&mut text))
+        }
     }
 }
 

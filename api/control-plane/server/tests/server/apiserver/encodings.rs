@@ -10,7 +10,7 @@ use schema::decode::convert;
 use schema::{SchemaSet, protobuf};
 use serde_json::{Value, json};
 
-const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
+pub(super) const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 const YAML: &str = "application/yaml";
 
 async fn open(server: &Server, request: http::request::Builder, body: Vec<u8>) -> Response<Body> {
@@ -26,7 +26,7 @@ async fn bytes(response: Response<Body>, content_type: &str) -> Bytes {
     response.into_body().collect().await.unwrap().to_bytes()
 }
 
-async fn get(server: &Server, path: &str, accept: &str) -> Bytes {
+pub(super) async fn get(server: &Server, path: &str, accept: &str) -> Bytes {
     let response = open(
         server,
         Request::get(path).header("accept", accept),
@@ -36,7 +36,7 @@ async fn get(server: &Server, path: &str, accept: &str) -> Bytes {
     bytes(response, accept).await
 }
 
-fn decoded(bytes: &[u8]) -> Value {
+pub(super) fn decoded(bytes: &[u8]) -> Value {
     let envelope = protobuf::open(bytes).unwrap();
     let (group, version) = envelope
         .api_version

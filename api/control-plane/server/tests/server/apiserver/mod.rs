@@ -14,5 +14,6 @@ mod objects;
 mod pods_by_node;
 mod quantities;
 mod serving;
+mod shards;
 mod slow_watchers;
 mod workloads;
