@@ -29,6 +29,7 @@ GRACE_S = 15
 # A process that is still there this long after the timeout is killed.
 KILL_AFTER_S = 4 * GRACE_S
 LISTING_S = 300
+CONFORMANCE = r"\[Conformance\]"
 # Each phase's further flags for `reckon up`.
 PHASES = {"parallel": "", "serial": "", "compaction": "--history-retention 10s"}
 WRITE_PAUSE_S = 0.1
@@ -89,14 +90,15 @@ def invoke(command: list[str], log: Path, timeout_s: int) -> int:
         return subprocess.call([*command, *flags], stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=timeout_s + KILL_AFTER_S)
 
 
-def conformance_tests(e2e: str, logs: Path) -> Path:
-    """Lists the suite's tests once for a folder of results, and returns the list."""
-    listing, log = logs / "tests.txt", logs / "listing.log"
+def list_tests(e2e: str, suite: str, logs: Path) -> Path:
+    """Lists the tests whose names match `suite`, once for a folder of results, and returns the list."""
+    name = "tests" if suite == CONFORMANCE else f"tests-{hashlib.sha256(suite.encode()).hexdigest()[:10]}"
+    listing, log = logs / f"{name}.txt", logs / "listing.log"
     if listing.exists():
         return listing
     with tempfile.TemporaryDirectory() as folder:
         report = Path(folder) / "report.json"
-        flags = ["--ginkgo.dry-run", r"--ginkgo.focus=\[Conformance\]", f"--ginkgo.json-report={report}"]
+        flags = ["--ginkgo.dry-run", f"--ginkgo.focus={suite}", f"--ginkgo.json-report={report}"]
         if invoke([e2e, *flags], log, LISTING_S) != 0 or not report.exists():
             sys.exit(f"conformance: failed to list the tests; see {log}")
         specs = json.loads(report.read_bytes())[0]["SpecReports"]
@@ -184,6 +186,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--jobs", required=True, type=positive)
     parser.add_argument("--timeout", required=True, type=positive)
     parser.add_argument("--minutes", type=positive)
+    parser.add_argument("--suite", default=CONFORMANCE, help="without --list: a regular expression for the names of the tests to list")
     parser.add_argument("--focus", type=pattern)
     parser.add_argument("--skip", type=pattern)
     parser.add_argument("--part", type=part, default=(1, 1))
@@ -195,7 +198,7 @@ def arguments() -> argparse.Namespace:
 
 def main() -> int:
     args = arguments()
-    usual_s = read_list(args.list or conformance_tests(args.e2e, args.logs))
+    usual_s = read_list(args.list or list_tests(args.e2e, args.suite, args.logs))
     selected = [
         name
         for name in part_of(list(usual_s), *args.part)

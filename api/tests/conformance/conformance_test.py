@@ -15,6 +15,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import conformance_images
 import conformance_registry
+import conformance_suite
 
 RECKON = "#!/bin/sh\necho started >>clusters\necho 'ready: mock'\nexec sleep 60\n"
 # A test fails while a file has its last letter as its name.
@@ -23,6 +24,15 @@ name=$(echo "$@" | sed 's/.* \(.\)\$ .*/\1/')
 printf %s "$name" >>ran
 [ ! -e "$name" ] || { echo '  [FAILED] told to'; exit 1; }
 echo 'SUCCESS! -- 1 Passed |'
+"""
+# Answers a dry run as Ginkgo does.
+LISTER = """#!/usr/bin/env python3
+import json, re, sys
+flags = dict(flag.split("=", 1) for flag in sys.argv if "=" in flag)
+states = {name: "passed" if re.search(flags["--ginkgo.focus"], name) else "skipped" for name in ["a [Conformance]", "b [FeatureGate:B]"]}
+specs = [{"LeafNodeType": "It", "ContainerHierarchyTexts": ["[sig-x]"], "LeafNodeText": name, "State": state} for name, state in states.items()]
+with open(flags["--ginkgo.json-report"], "w") as report:
+    json.dump([{"SpecReports": specs}], report)
 """
 
 
@@ -54,6 +64,14 @@ class Runner(unittest.TestCase):
         self.assertIn("flaky, passed after it failed on the same build: [sig-x] b", (folder / "summary.txt").read_text())
         self.assertEqual(run(), (0, "", 0, "4 of 4 passed"))
         self.assertEqual(run("--part=3/2")[:3], (2, "", 0))
+
+    def test_another_suite_is_listed_beside_the_conformance_tests(self) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "e2e").write_text(LISTER)
+        (folder / "e2e").chmod(0o755)
+        for suite, expected in [(conformance_suite.CONFORMANCE, "a [Conformance]"), ("FeatureGate:B", "b [FeatureGate:B]")]:
+            listing = conformance_suite.list_tests(str(folder / "e2e"), suite, folder)
+            self.assertEqual(listing.read_text(), f"[sig-x] {expected}\n")
 
     def test_only_the_test_of_compaction_gets_a_retention_and_a_writer(self) -> None:
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
