@@ -71,7 +71,7 @@ impl Applications {
         self.patch(&collection, name, &patch).await;
     }
 
-    /// Changes a workload's pod template. For the autoscaled Deployment, this also changes its load.
+    /// Changes a workload's pod template. For the autoscaled Deployment, this also changes its load, and for the StatefulSet its strategy.
     async fn roll_out(&self) {
         let workloads = [
             ("statefulsets", "db"),
@@ -79,9 +79,16 @@ impl Applications {
             ("deployments", AUTOSCALED),
         ];
         let (resource, name) = workloads[self.rng.below(3) as usize];
-        let load = format!("{}m", 10 + 100 * self.rng.below(3));
+        let variant = self.rng.below(3);
+        let load = format!("{}m", 10 + 100 * variant);
         let annotations = json!({"reckon.dev/simulated-cpu": load});
-        let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+        let mut patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+        if resource == "statefulsets" {
+            patch["spec"]["updateStrategy"] = match variant {
+                0 => json!({"type": "Recreate", "rollingUpdate": null}),
+                _ => json!({"type": "RollingUpdate", "rollingUpdate": {}}),
+            };
+        }
         self.patch(&path("apps/v1", APPS, resource), name, &patch)
             .await;
     }

@@ -107,9 +107,10 @@ pub fn why_pods_stay(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<&
         .filter(|_| !candidate.dependency.is_remote)?;
     let (pod, resource) = (fault.pod.as_ref()?, &*candidate.key().resource);
     let keeps_pods = |it: &Decoded| {
-        it.resource() == STATEFUL_SETS
+        let strategy = &it["spec"]["updateStrategy"]["type"];
+        (it.resource() == STATEFUL_SETS && *strategy != "Recreate")
             || pods::is_batch(it)
-            || it["spec"]["updateStrategy"]["type"] == "OnDelete"
+            || *strategy == "OnDelete"
     };
     let is_template = |it: &FieldChange| it.path.contains(".template.");
     let sets_template = !has_pod_spec(resource) || candidate.lines.iter().any(is_template);

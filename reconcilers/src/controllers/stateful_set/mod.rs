@@ -1,6 +1,6 @@
-//! The StatefulSet controller: numbered pods with stable names and claims. Follows Kubernetes 1.36, pkg/controller/statefulset.
+//! The StatefulSet controller: numbered pods with stable names and claims. Follows Kubernetes' pkg/controller/statefulset.
 //!
-//! `order` decides which pods to create and delete, `pods` and `claims` write them, and `status` counts the result. A pod's name is its
+//! `order` and `recreate` decide which pods to create and delete, `pods` and `claims` write them, and `status` counts the result. A pod's name is its
 //! identity and every creation expects that name to be free, so a pod is replaced only when the old one is gone.
 
 mod claims;
@@ -8,6 +8,7 @@ mod events;
 mod identity;
 mod order;
 mod pods;
+mod recreate;
 mod status;
 
 use crate::controllers::claim::Ownership;
@@ -85,6 +86,14 @@ impl Reconciler for StatefulSets {
         drafts.extend(events::refusal(world, key, refusal, now));
         drafts
     }
+}
+
+/// `spec.updateStrategy.type`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Strategy {
+    RollingUpdate,
+    OnDelete,
+    Recreate,
 }
 
 /// One decision in the making.
@@ -193,10 +202,23 @@ impl<'a> Plan<'a> {
         self.wanted.end - self.wanted.start
     }
 
-    fn decide(mut self) -> Decision {
+    fn strategy(&self) -> Strategy {
+        let strategy = self.spec.update_strategy.as_ref();
+        match strategy.and_then(|strategy| strategy.type_.as_deref()) {
+            Some("OnDelete") => Strategy::OnDelete,
+            Some("Recreate") => Strategy::Recreate,
+            _ => Strategy::RollingUpdate,
+        }
+    }
+
+    /// False while the set or its namespace is being deleted. Only the status is written then.
+    fn is_active(&self) -> bool {
         let namespace = &self.set.object.key.namespace;
-        let is_active =
-            !self.set.object.is_terminating() && self.world.namespace_is_active(namespace);
+        !self.set.object.is_terminating() && self.world.namespace_is_active(namespace)
+    }
+
+    fn decide(mut self) -> Decision {
+        let is_active = self.is_active();
         let mut drafts = Vec::new();
         if is_active {
             self.scale_and_roll();

@@ -2,7 +2,7 @@
 //!
 //! With OrderedReady each of these steps changes one pod, and only when the steps before it are complete.
 
-use super::{NAME, Plan, claims, identity};
+use super::{NAME, Plan, Strategy, claims, identity};
 use crate::controllers::owned_pods::BURST;
 use crate::controllers::owned_pods::limit::Allowance;
 use crate::controllers::owned_pods::replica::Replica;
@@ -16,6 +16,10 @@ const OUTDATED: &str = "it has an older template";
 
 impl<'a> Plan<'a> {
     pub(super) fn scale_and_roll(&mut self) {
+        if self.strategy() == Strategy::Recreate && !self.old_pods().is_empty() {
+            return self.delete_old_pods();
+        }
+
         if self.spec.pod_management_policy.as_deref() == Some("Parallel") {
             self.scale_in_parallel();
         } else if !(self.fill_in_order() && self.shrink_in_order()) {
@@ -31,9 +35,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    pub(super) fn is_rolling(&self) -> bool {
-        let strategy = self.spec.update_strategy.as_ref();
-        strategy.is_none_or(|strategy| strategy.type_.as_deref() != Some("OnDelete"))
+    fn is_rolling(&self) -> bool {
+        self.strategy() == Strategy::RollingUpdate
     }
 
     fn rolling(&self) -> Option<&'a RollingUpdateStatefulSetStrategy> {

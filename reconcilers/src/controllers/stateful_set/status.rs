@@ -1,6 +1,6 @@
-//! A StatefulSet's status, and what it waits for. Conditions belong to other writers and are kept.
+//! A StatefulSet's status, and what it waits for. The conditions of other writers are kept.
 
-use super::{NAME, Plan};
+use super::{NAME, Plan, Strategy};
 use crate::controllers::owned_pods::limit;
 use crate::controllers::owned_pods::replica::Replica;
 use crate::runtime::change::{unchanged, update_status};
@@ -18,15 +18,18 @@ impl Plan<'_> {
     pub(super) fn write_status(&mut self) -> Option<Draft> {
         let (replicas, ready) = (self.pods.len() as i64, self.count(&|pod| pod.ready));
         let updated = self.count(&|pod| !pod.terminating && self.history.is_latest(&pod.revision));
-        if self.is_rolling() && [replicas, ready, updated] == [self.replicas(); 3] {
+        let is_complete = [replicas, ready, updated] == [self.replicas(); 3];
+        let mut status = self.object["status"].clone();
+        self.report_recreation(&mut status, is_complete);
+        if is_complete {
             self.current = self.history.latest.clone();
         }
+
         let current = if self.history.is_latest(&self.current) {
             updated
         } else {
             self.count(&|pod| !pod.terminating && pod.revision == self.current)
         };
-        let mut status = self.object["status"].clone();
         let fields = ensure_map(&mut status);
         set_unless_zero(fields, "observedGeneration", self.set.meta.generation);
         fields.insert("replicas".into(), json!(replicas));
@@ -69,7 +72,7 @@ impl Plan<'_> {
         } else if surplus > 0 {
             Some(Waiting::OldPods { left: surplus })
         } else {
-            let is_stuck = outdated > 0 && !self.is_rolling();
+            let is_stuck = outdated > 0 && self.strategy() == Strategy::OnDelete;
             is_stuck.then_some(Waiting::OnDelete { outdated })
         }
     }

@@ -9,10 +9,11 @@ pub use state::state;
 use protocol::Health;
 use serde_json::Value;
 use types::conditions;
+use types::definition::DEFINITIONS;
 use types::json::{items, text, values_at};
 
 use crate::resources::{
-    BUDGETS, CLAIMS, CRON_JOBS, DAEMON_SETS, ENDPOINTS, JOBS, NODES, PODS, WORKLOADS,
+    AUTOSCALERS, BUDGETS, CLAIMS, CRON_JOBS, DAEMON_SETS, ENDPOINTS, JOBS, NODES, PODS, WORKLOADS,
 };
 
 /// The conditions that should be true, and the health without them.
@@ -95,7 +96,7 @@ pub fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
                     ),
                 )
             }),
-        _ if !WORKLOADS.contains(&resource) => any_kind(object),
+        _ if !WORKLOADS.contains(&resource) => any_kind(resource, object),
         _ => {
             let (available, wanted) = (
                 number(&status["availableReplicas"]),
@@ -117,7 +118,7 @@ pub fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
 }
 
 /// By Kubernetes' API conventions.
-fn any_kind(object: &Value) -> Option<Symptom> {
+fn any_kind(resource: &str, object: &Value) -> Option<Symptom> {
     let status = &object["status"];
     if let Some((health, condition)) = failing_condition(object) {
         return Some((
@@ -143,7 +144,7 @@ fn any_kind(object: &Value) -> Option<Symptom> {
             .to_owned(),
         ));
     }
-    let observed = observed_generation(object)?;
+    let observed = observed_generation(resource, object)?;
     let generation = number(&object["metadata"]["generation"]);
     (observed < generation).then(|| {
         (
@@ -153,7 +154,13 @@ fn any_kind(object: &Value) -> Option<Symptom> {
     })
 }
 
-fn observed_generation(object: &Value) -> Option<i64> {
+/// None also where an older generation is no fault: an autoscaler's follows with its next reading of the metrics, and a definition's
+/// is that of its last storage migration.
+fn observed_generation(resource: &str, object: &Value) -> Option<i64> {
+    if [AUTOSCALERS, DEFINITIONS].contains(&resource) {
+        return None;
+    }
+
     let status = &object["status"];
     let reports = items(&status["conditions"]).iter().chain([status]);
     reports
@@ -162,8 +169,9 @@ fn observed_generation(object: &Value) -> Option<i64> {
 }
 
 /// Whether its controller has not yet seen its last change.
-fn is_behind(object: &Value) -> bool {
-    observed_generation(object).is_some_and(|it| it < number(&object["metadata"]["generation"]))
+fn is_behind(resource: &str, object: &Value) -> bool {
+    let observed = observed_generation(resource, object);
+    observed.is_some_and(|it| it < number(&object["metadata"]["generation"]))
 }
 
 pub fn failing_condition(object: &Value) -> Option<(Health, &Value)> {

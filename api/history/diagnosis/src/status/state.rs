@@ -40,17 +40,19 @@ pub fn state(resource: &str, object: &Value) -> HealthState {
         CRON_JOBS | AUTOSCALERS | BUDGETS | PODS | CLAIMS => AsAsked,
         NODES => node(object),
         _ if WORKLOADS.contains(&resource) => match () {
-            () if is_behind(object) => InProgress,
-            () if has_symptom && has_missed_deadline(status) => Failed,
+            () if is_behind(resource, object) => InProgress,
+            () if has_symptom && has_missed_deadline(resource, status) => Failed,
             () if has_symptom || is_rolling_out(resource, object) => InProgress,
             () => AsAsked,
         },
-        _ => any_kind(object, has_symptom),
+        _ => any_kind(resource, object, has_symptom),
     }
 }
 
-fn has_missed_deadline(status: &Value) -> bool {
-    conditions::find(status, "Progressing").is_some_and(|it| it["status"] == "False")
+/// Only a Deployment has a deadline. A StatefulSet's condition Progressing is false after a successful Recreate.
+fn has_missed_deadline(resource: &str, status: &Value) -> bool {
+    let progressing = conditions::find(status, "Progressing");
+    resource == DEPLOYMENTS && progressing.is_some_and(|it| it["status"] == "False")
 }
 
 /// A cordon is what somebody asked for.
@@ -63,7 +65,7 @@ fn node(node: &Value) -> HealthState {
 }
 
 /// By Kubernetes' API conventions, and by Argo CD's `status.health`.
-fn any_kind(object: &Value, has_symptom: bool) -> HealthState {
+fn any_kind(resource: &str, object: &Value, has_symptom: bool) -> HealthState {
     let status = &object["status"];
     let health = text(&status["health"]["status"]);
     let is_busy_phase = BUSY.contains(&text(&status["phase"])) || BUSY.contains(&health);
@@ -73,7 +75,7 @@ fn any_kind(object: &Value, has_symptom: bool) -> HealthState {
         .any(|name| holds(status, name).is_some());
     let is_undecided = failing_condition(object).is_some_and(|(_, it)| it["status"] == "Unknown");
     match () {
-        () if is_behind(object) => InProgress,
+        () if is_behind(resource, object) => InProgress,
         () if holds(status, "Stalled").is_some() => Failed,
         // `Progressing` often stays true on a finished object, as on a Deployment.
         () if (is_busy && !works) || is_undecided => InProgress,
@@ -117,13 +119,19 @@ mod tests {
             (DEPLOYMENTS, "{spec: {replicas: 1}, status: {replicas: 2, updatedReplicas: 1, availableReplicas: 2}}", InProgress),
             (DEPLOYMENTS, "{spec: {replicas: 1}, status: {conditions: [{type: Progressing, status: 'False'}]}}", Failed),
             (STATEFUL_SETS, "{spec: {replicas: 1, updateStrategy: {type: OnDelete}}, status: {availableReplicas: 1}}", AsAsked),
+            (STATEFUL_SETS, "{spec: {replicas: 1, updateStrategy: {type: Recreate}}, status: {availableReplicas: 1, conditions: [{type: Progressing, status: 'True'}]}}", InProgress),
+            (STATEFUL_SETS, "{spec: {replicas: 1, updateStrategy: {type: Recreate}}, status: {availableReplicas: 1, updatedReplicas: 1, conditions: [{type: Progressing, status: 'False'}]}}", AsAsked),
+            (STATEFUL_SETS, "{spec: {replicas: 2, updateStrategy: {type: Recreate}}, status: {availableReplicas: 1, updatedReplicas: 2, conditions: [{type: Progressing, status: 'False'}]}}", InProgress),
             (JOBS, "{status: {active: 1}}", InProgress),
             (JOBS, "{status: {failed: 1}}", InProgress),
             (JOBS, "{spec: {suspend: true}}", AsAsked),
             (JOBS, "{status: {conditions: [{type: Complete, status: 'True'}]}}", AsAsked),
             (JOBS, "{status: {conditions: [{type: Failed, status: 'True'}]}}", Failed),
             (AUTOSCALERS, "{status: {conditions: [{type: ScalingActive, status: 'False'}]}}", AtRisk),
+            (AUTOSCALERS, "{metadata: {generation: 2}, status: {observedGeneration: 1}}", AsAsked),
+            (types::definition::DEFINITIONS, "{metadata: {generation: 2}, status: {conditions: [{type: StorageMigrating, status: 'False', observedGeneration: 1}]}}", AsAsked),
             (CLAIMS, "{status: {phase: Pending}}", InProgress),
+            (CLAIMS, "{status: {phase: Bound, conditions: [{type: Unused, status: 'True'}]}}", AsAsked),
             (NODES, "{spec: {unschedulable: true}, status: {conditions: [{type: Ready, status: 'True'}]}}", AsAsked),
             (NODES, "{status: {conditions: [{type: Ready, status: 'True'}, {type: DiskPressure, status: 'True'}]}}", AtRisk),
             (NODES, "{status: {conditions: [{type: Ready, status: Unknown}]}}", Failed),

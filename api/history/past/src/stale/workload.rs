@@ -106,6 +106,7 @@ fn rollout(workload: &Value, pod: &str) -> Rollout {
         "StatefulSet" if Some(place) < strategy["rollingUpdate"]["partition"].as_i64() => {
             Rollout::Never(NoRollout::BelowPartition)
         }
+        "StatefulSet" if strategy["type"] == "Recreate" => Rollout::Replaces,
         "StatefulSet" if spec["podManagementPolicy"] == "Parallel" => Rollout::Replaces,
         "StatefulSet" => Rollout::ReplacesInOrder,
         _ => Rollout::Never(NoRollout::Unsupported),

@@ -74,7 +74,9 @@ export function workloadHealth(kind: string, workload: KubeObject): Health {
   const ready = status.numberReady ?? status.readyReplicas ?? 0;
   const updated = kind === "ReplicaSet" ? wanted : (status.updatedNumberScheduled ?? status.updatedReplicas ?? 0);
   const text = `${ready}/${wanted} ready`;
-  if (condition(workload, "Progressing")?.status === "False") return { text: `${text}, rollout failed`, tone: "bad" };
+  // A StatefulSet's condition Progressing is false after a successful Recreate.
+  const hasMissedDeadline = kind === "Deployment" && condition(workload, "Progressing")?.status === "False";
+  if (hasMissedDeadline) return { text: `${text}, rollout failed`, tone: "bad" };
   if (wanted === 0) return { text, tone: "plain" };
   if (ready === 0) return { text, tone: "bad" };
   if (updated < wanted || (status.replicas ?? 0) > updated) return { text: `${text}, ${updated} updated`, tone: "warn" };

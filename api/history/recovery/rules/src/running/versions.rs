@@ -132,7 +132,7 @@ pub(super) fn note_rollout(plan: &mut Plan, workload: &Key, pods: &[&LastPod], o
         DEPLOYMENTS if spec["paused"] == true => {
             notes.not_rolling.push(note("it is paused; resume it"))
         }
-        DEPLOYMENTS if strategy["type"] == "Recreate" => {
+        DEPLOYMENTS | STATEFUL_SETS if strategy["type"] == "Recreate" => {
             notes.interrupted.push(note("its strategy is Recreate"))
         }
         STATEFUL_SETS | DAEMON_SETS if strategy["type"] == "OnDelete" => notes

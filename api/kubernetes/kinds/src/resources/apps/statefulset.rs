@@ -8,7 +8,7 @@ use crate::table::{AGE, NAME, age, column, containers_and_images, name};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use types::error::FieldError;
-use types::json::{entries, items, map_at, object_at, set_default, set_default_zero, text};
+use types::json::{items, map_at, object_at, set_default, set_default_zero, text};
 use types::names;
 
 pub static KIND: KindRow = KindRow {
@@ -47,14 +47,11 @@ const COLUMNS: &[Column] = &[
 ];
 
 const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
-const MUTABLE: &[&str] = &[
-    "replicas",
-    "ordinals",
-    "template",
-    "updateStrategy",
-    "revisionHistoryLimit",
-    RETENTION,
-    "minReadySeconds",
+const IMMUTABLE: [&str; 4] = [
+    "selector",
+    "volumeClaimTemplates",
+    "serviceName",
+    "podManagementPolicy",
 ];
 
 fn cells(object: &Value, now_ms: i64) -> Vec<Value> {
@@ -165,8 +162,8 @@ fn validate(object: &Value) -> Vec<FieldError> {
 fn validate_strategy(strategy: &Value, found: &mut Findings) {
     let (path, rolling) = ("spec.updateStrategy", &strategy["rollingUpdate"]);
     match text(&strategy["type"]) {
-        "OnDelete" if rolling.is_null() => {}
-        "OnDelete" => found.invalid(
+        "OnDelete" | "Recreate" if rolling.is_null() => {}
+        "OnDelete" | "Recreate" => found.invalid(
             format!("{path}.rollingUpdate"),
             rolling.clone(),
             "only allowed for updateStrategy 'RollingUpdate'",
@@ -186,7 +183,7 @@ fn validate_strategy(strategy: &Value, found: &mut Findings) {
         _ => found.invalid(
             path,
             strategy.clone(),
-            "must be 'RollingUpdate' or 'OnDelete'",
+            "must be 'RollingUpdate', 'OnDelete', or 'Recreate'",
         ),
     }
 }
@@ -212,17 +209,9 @@ fn effective_template(spec: &Value) -> Value {
 }
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
-    let (old, new) = (&old["spec"], &new["spec"]);
-    let mut fields = entries(old)
-        .chain(entries(new))
-        .map(|(field, _)| field.as_str());
-    let mut found = Findings::new();
-    if fields.any(|field| !MUTABLE.contains(&field) && old[field] != new[field]) {
-        found.forbidden(
-            "spec",
-            "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', \
-             'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
-        );
+    let (old, new, mut found) = (&old["spec"], &new["spec"], Findings::new());
+    for field in IMMUTABLE {
+        found.declared_immutable(format!("spec.{field}"), &old[field], &new[field]);
     }
     found.0
 }
@@ -286,6 +275,11 @@ mod tests {
     fn defaults_warnings_and_cells() {
         let rolling = &cases().created("{}")["spec"]["updateStrategy"]["rollingUpdate"];
         assert_eq!(*rolling, json!({"partition": 0, "maxUnavailable": 1}));
+        let recreated = cases().created(r#"{"spec": {"updateStrategy": {"type": "Recreate"}}}"#);
+        assert_eq!(
+            recreated["spec"]["updateStrategy"],
+            json!({"type": "Recreate"})
+        );
         let set = cases()
             .created(r#"{"spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": 2}}}}"#);
         assert_eq!(
@@ -322,6 +316,10 @@ mod tests {
                 &["spec.updateStrategy.rollingUpdate: Invalid"],
             ),
             (
+                r#"{"spec": {"updateStrategy": {"type": "Fast"}}}"#,
+                &["spec.updateStrategy: Invalid"],
+            ),
+            (
                 r#"{"spec": {"ordinals": {"start": -1}, "serviceName": "A"}}"#,
                 &["spec.ordinals.start: Invalid", "spec.serviceName: Invalid"],
             ),
@@ -337,8 +335,19 @@ mod tests {
             &[
                 (r#"{"spec": {"replicas": 3, "minReadySeconds": 5}}"#, &[]),
                 (
-                    r#"{"spec": {"serviceName": "b"}}"#,
-                    &["spec: Forbidden: updates to statefulset spec"],
+                    r#"{"spec": {"serviceName": "b", "podManagementPolicy": "Parallel"}}"#,
+                    &[
+                        "spec.serviceName: Invalid value: null: field is immutable",
+                        "spec.podManagementPolicy: Invalid value: null: field is immutable",
+                    ],
+                ),
+                (
+                    r#"{"spec": {"updateStrategy": {"type": "Recreate", "rollingUpdate": null}}}"#,
+                    &[],
+                ),
+                (
+                    r#"{"spec": {"updateStrategy": {"type": "Recreate"}}}"#,
+                    &["spec.updateStrategy.rollingUpdate: Invalid"],
                 ),
             ],
         );
