@@ -32,7 +32,7 @@ pub struct Reading {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Basis {
-    /// A digest, because an autoscaler has no generation.
+    /// A digest, because an autoscaler may have no generation.
     spec: String,
     target_uid: String,
     target_generation: i64,

@@ -8,7 +8,7 @@ use crate::runtime::Draft;
 use crate::runtime::change::{Write, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::world::{CachedObject, World, rfc3339};
-use eventstore::{Intent, Time};
+use eventstore::{Intent, Time, VERSION_KUBERNETES_1_38};
 use serde_json::{Value, json};
 use types::conditions::{self, Condition};
 use types::events::{EventSpec, Severity};
@@ -62,8 +62,16 @@ impl<'a> Status<'a> {
         conditions::put(&mut self.status, condition.name, condition_json);
     }
 
+    /// The sizes and the metrics follow from the present spec, so its generation counts as observed.
     pub fn set_sizes(&mut self, current: i64, desired: Option<i64>, metrics: Value) {
         let status = ensure_map(&mut self.status);
+        if self.world.level >= VERSION_KUBERNETES_1_38 {
+            set_unless_zero(
+                status,
+                "observedGeneration",
+                self.autoscaler.meta.generation,
+            );
+        }
         set_unless_zero(status, "currentReplicas", current);
         status.extend(desired.map(|desired| ("desiredReplicas".to_owned(), json!(desired))));
         status.insert("currentMetrics".to_owned(), metrics);

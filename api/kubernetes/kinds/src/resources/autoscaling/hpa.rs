@@ -9,8 +9,9 @@ mod validation;
 use crate::kind::{Column, Context, Hooks, KindRow, Subresource, keep_all_but_status};
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::workload;
-use crate::resources::strategy::keep_status;
+use crate::resources::strategy::{count_generation, keep_status};
 use crate::table::{AGE, NAME, column};
+use eventstore::VERSION_KUBERNETES_1_38;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use types::error::FieldError;
@@ -35,7 +36,7 @@ pub static KIND: KindRow = KindRow {
     hooks: Hooks {
         default,
         prepare_create,
-        prepare_update: |old, new, _| edit_in_v2(new, |new| keep_status(&in_v2(old), new)),
+        prepare_update,
         prepare_status: |old, new, _| edit_in_v2(new, |new| keep_all_but_status(&in_v2(old), new)),
         keep_unconverted: conversion::keep_unconverted,
         validate: |object| validation::validate(&in_v2(object)["spec"]),
@@ -149,14 +150,39 @@ fn default(object: &mut Value) {
     }
 }
 
-fn prepare_create(object: &mut Value, _: &Context) {
+/// Release 0.6 does not raise an autoscaler's generation, so the count begins when the upgrade is finished.
+fn counts_generations(context: &Context) -> bool {
+    context.level >= VERSION_KUBERNETES_1_38
+}
+
+fn prepare_create(object: &mut Value, context: &Context) {
     edit_in_v2(object, |object| {
         object["status"] = json!({"desiredReplicas": 0, "currentMetrics": null})
+    });
+    if counts_generations(context) {
+        object["metadata"]["generation"] = json!(1);
+    }
+}
+
+/// An autoscaler without a generation gets the generation 1 when its spec changes. In `v1`, annotations hold parts of the spec.
+fn prepare_update(old: &Value, new: &mut Value, context: &Context) {
+    let old = in_v2(old);
+    edit_in_v2(new, |new| {
+        keep_status(&old, new);
+        let changed = old["spec"] != new["spec"];
+        count_generation(&old, new, changed && counts_generations(context));
     });
 }
 
 fn validate_status(_: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
+    let in_v2 = in_v2(new);
+    for (index, condition) in items(&in_v2["status"]["conditions"]).iter().enumerate() {
+        found.not_negative(
+            format!("status.conditions[{index}].observedGeneration"),
+            &condition["observedGeneration"],
+        );
+    }
     workload::validate_counters(new, &["currentReplicas", "desiredReplicas"], &mut found);
     found.0
 }

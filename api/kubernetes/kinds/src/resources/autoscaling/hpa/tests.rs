@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::resources::cases::Cases;
-use crate::resources::strategy::{update, update_status};
+use crate::resources::recorded::context;
+use crate::resources::strategy::{begin_delete, create, update, update_status};
 
 fn cases(version: &str) -> Cases {
     let spec = json!({"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "d"}, "maxReplicas": 4});
@@ -46,6 +47,7 @@ fn a_v1_client_loses_nothing_that_it_does_not_change() {
     };
     let mut expected = stored.clone();
     expected["spec"]["maxReplicas"] = json!(9);
+    expected["metadata"]["generation"] = json!(2);
     assert_eq!(written(r#"{"spec": {"maxReplicas": 9}}"#), expected);
     let mut metrics = items(&stored["spec"]["metrics"])[1..].to_vec();
     metrics.push(cpu_target(70));
@@ -78,12 +80,72 @@ fn both_versions_default_to_a_cpu_target_and_ignore_malformed_annotations() {
 }
 
 #[test]
+#[rustfmt::skip]
+fn the_generation_counts_changes_of_the_spec_in_both_versions() {
+    let label = r#"{"metadata": {"labels": {"a": "b"}}}"#;
+    let maximum = r#"{"spec": {"maxReplicas": 9}}"#;
+    let behavior = r#"{"metadata": {"annotations": {"autoscaling.alpha.kubernetes.io/behavior": null}}}"#;
+    // The version, the stored generation, the patch, and the generation after it.
+    for (version, before, patch, after) in [
+        ("v2", Some(1), label, Some(1)),
+        ("v2", Some(1), maximum, Some(2)),
+        ("v1", Some(1), label, Some(1)),
+        ("v1", Some(1), maximum, Some(2)),
+        ("v1", Some(1), behavior, Some(2)),
+        ("v2", None, label, None),
+        ("v1", None, label, None),
+        ("v2", None, maximum, Some(1)),
+    ] {
+        let (cases, mut stored) = (cases(version), rich());
+        assert_eq!(cases.created("{}")["metadata"]["generation"], 1);
+        if before.is_none() {
+            object_at(&mut stored, "metadata").unwrap().shift_remove("generation");
+        }
+
+        let shown = cases.kind.from_storage(stored).unwrap();
+        let mut new = cases.updated(update, &shown, patch);
+        assert_eq!(new["metadata"]["generation"].as_i64(), after, "{version} {patch}");
+
+        begin_delete(&cases.kind, &mut new);
+        assert_eq!(new["metadata"]["generation"].as_i64(), after.map(|it| it + 1), "{version} {patch}");
+    }
+}
+
+#[test]
+fn no_generation_is_stored_during_an_upgrade() {
+    let (kind, mut old) = (KIND.to_kind(), rich());
+    let context = Context {
+        level: VERSION_KUBERNETES_1_38 - 1,
+        ..context()
+    };
+    old["metadata"] = json!({"name": "a", "namespace": "n"});
+    create(&kind, &mut old, &context).unwrap();
+
+    let mut new = old.clone();
+    new["spec"]["maxReplicas"] = json!(9);
+    update(&kind, &old, &mut new, &context).unwrap();
+    assert_eq!(
+        [old, new].map(|it| it["metadata"]["generation"].as_i64()),
+        [None, None]
+    );
+}
+
+#[test]
 fn validation() {
+    cases("v2").check_updates(
+        update_status,
+        &rich(),
+        &[(
+            r#"{"status": {"conditions": [{"type": "A", "status": "True", "observedGeneration": -1}]}}"#,
+            &["status.conditions[0].observedGeneration: Invalid value: -1"],
+        )],
+    );
     cases("v1").check_creates(&[(
         r#"{"spec": {"targetCPUUtilizationPercentage": 0}}"#,
         &["spec.metrics[0].resource.target.averageUtilization: Invalid"],
     )]);
     cases("v2").check_creates(&[
+        (r#"{"spec": {"maxReplicas": 0}}"#, &["spec.maxReplicas: Required value", "spec.maxReplicas: Invalid value: 0"]),
         (r#"{"spec": {"minReplicas": 5}}"#, &["spec.maxReplicas: Invalid value: 4: must be greater than or equal to `minReplicas`"]),
         (r#"{"spec": {"scaleTargetRef": {"apiVersion": "v1"}}}"#, &["spec.scaleTargetRef.apiVersion: Invalid"]),
         (r#"{"spec": {"scaleTargetRef": {"apiVersion": "v1", "kind": "ReplicationController"}}}"#, &[]),

@@ -20,7 +20,7 @@ pub(super) fn validate(spec: &Value) -> Vec<FieldError> {
     found.not_negative("spec.minReplicas", &spec["minReplicas"]);
 
     match max {
-        0 => found.required("spec.maxReplicas", "must be set and greater than 0"),
+        0 => found.required("spec.maxReplicas", ""),
         ..0 => found.invalid("spec.maxReplicas", max, AT_LEAST_ONE),
         _ => {}
     }
