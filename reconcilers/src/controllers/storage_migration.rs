@@ -1,22 +1,25 @@
 //! Carries out StorageVersionMigrations (KEP-4192). One succeeds when no object of its resource is stored in another version, and then
 //! removes the other versions from the definition's `status.storedVersions`. A refused write is reported and retried.
+//!
+//! The definition shows a migration in its condition StorageMigrating, with the generation that the objects are written for.
 
 use super::served_kinds::{Definition, ESTABLISHED, ServedKinds};
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
-use crate::world::{CachedObject, Index, World, resource};
-use eventstore::{Intent, Key, Text, Time};
+use crate::world::{CachedObject, Delta, Index, World, resource};
+use eventstore::{Intent, Key, Text, Time, VERSION_KUBERNETES_1_38};
 use serde_json::{Value, json};
 use types::conditions::{self, Condition, status_of};
 use types::definition::{DEFINITIONS, resource_of};
 use types::json::{ensure_map, set_default, text};
 use types::write::Operation;
 
-const MIGRATIONS: &str = "storagemigration.k8s.io/storageversionmigrations";
+pub(super) const MIGRATIONS: &str = "storagemigration.k8s.io/storageversionmigrations";
 const RUNNING: &str = "Running";
 const SUCCEEDED: &str = "Succeeded";
 const FAILED: &str = "Failed";
+const MIGRATING: &str = "StorageMigrating";
 /// The objects of one decision.
 const MAX_WRITES: usize = 100;
 /// How long a migration waits for its resource to be defined.
@@ -25,7 +28,7 @@ const DEFINITION_WAIT_MS: i64 = 60_000;
 const SETTLE_MS: i64 = 5_000;
 
 /// By their resource.
-const UNFINISHED: Index = Index {
+pub(super) const UNFINISHED: Index = Index {
     resource: MIGRATIONS,
     name: "unfinished",
     keys: |it| Vec::from_iter(unfinished(it)),
@@ -149,9 +152,60 @@ fn migrate(
         definition.object.to_value(),
     );
     object["status"]["storedVersions"] = json!([version]);
+    let message = "The migration has succeeded and the stored versions have been updated";
+    let succeeded = Condition::new(MIGRATING, "False", "MigrationSucceeded", message);
+    set_migrating(world, definition, &mut object["status"], &succeeded, now);
     draft.expectations.push(unchanged(definition));
     draft.writes.push(update_status(definition, object));
     Decision::propose(draft)
+}
+
+/// The definitions that a migration has begun or ceased to concern.
+pub(super) fn definitions_of(delta: &Delta, world: &World) -> Vec<Key> {
+    let resources = delta.versions().filter_map(|it| unfinished(it));
+    let definitions = resources.filter_map(|it| world.lookup(&ESTABLISHED, &it).next());
+    definitions.map(|it| it.object.key.clone()).collect()
+}
+
+/// Shows in a definition's status that a migration runs, or has ended without success, as a deleted one has. True if the status changed.
+pub(super) fn show_in_definition(
+    world: &World,
+    definition: &CachedObject,
+    status: &mut Value,
+    now: Time,
+) -> bool {
+    let resource = resource_of(&definition.object.key.name);
+    let was_running = conditions::find(status, MIGRATING).is_some_and(|it| it["status"] == "True");
+    let condition = match world.lookup(&UNFINISHED, &resource).next() {
+        Some(migration) => {
+            let message = format!("Migration {} is running", migration.object.key.name);
+            Condition::new(MIGRATING, "True", "MigrationRunning", message)
+        }
+        None if was_running => Condition::new(
+            MIGRATING,
+            "False",
+            "MigrationFailed",
+            "The migration has failed",
+        ),
+        None => return false,
+    };
+    set_migrating(world, definition, status, &condition, now)
+}
+
+/// Release 0.6 would take the condition's generation for that of a controller which is behind, so it waits for the end of an upgrade.
+fn set_migrating(
+    world: &World,
+    definition: &CachedObject,
+    status: &mut Value,
+    condition: &Condition,
+    now: Time,
+) -> bool {
+    if world.level < VERSION_KUBERNETES_1_38 {
+        return false;
+    }
+
+    let observed = json!({"observedGeneration": definition.meta.generation});
+    conditions::set(status, condition, &observed, now)
 }
 
 fn report(migration: &CachedObject, state: &'static str, message: &str, now: Time) -> Draft {

@@ -8,14 +8,15 @@ mod cleanup;
 mod names;
 
 use super::served_kinds::{Definition, ESTABLISHED, ServedKinds};
+use super::storage_migration::{self, MIGRATIONS, UNFINISHED};
 use crate::runtime::change::{unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{Index, World, resource};
 use eventstore::{Intent, Key, Time};
-use serde_json::{Value, json};
+use serde_json::json;
 use types::conditions::{self, Condition};
 use types::definition::DEFINITIONS;
-use types::json::ensure_map;
+use types::json::{ensure_map, take_from};
 use types::write::Operation;
 
 pub const NAME: &str = "crd-controller";
@@ -33,11 +34,12 @@ impl Reconciler for CustomDefinitions {
     fn triggers(&self) -> Triggers {
         Triggers::for_resource(DEFINITIONS)
             .watches(DEFINITIONS, names::waiting_in_group)
+            .watches(MIGRATIONS, storage_migration::definitions_of)
             .watches(resource::ANY, cleanup::waiting_for)
     }
 
     fn indexes(&self) -> Vec<Index> {
-        vec![ESTABLISHED, names::NAMES, cleanup::TERMINATING]
+        vec![ESTABLISHED, names::NAMES, cleanup::TERMINATING, UNFINISHED]
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
@@ -74,7 +76,15 @@ impl Reconciler for CustomDefinitions {
         let mut changed = accepted != definition.status.accepted_names;
         ensure_map(status).insert("acceptedNames".into(), json!(accepted));
         for condition in [approval, Some(names), established].iter().flatten() {
-            changed |= conditions::set(status, condition, &Value::Null, now);
+            // As in Kubernetes, these conditions have a generation only if a client has written one.
+            let mut kept = json!({});
+            if let Some(stored) = conditions::find(status, condition.name) {
+                take_from(stored, &mut kept, "observedGeneration");
+            }
+            changed |= conditions::set(status, condition, &kept, now);
+        }
+        if definition.is_established() {
+            changed |= storage_migration::show_in_definition(world, cached, status, now);
         }
         if !changed {
             return Decision::nothing();
