@@ -169,6 +169,8 @@ pub fn all(config: &Config) -> Reconcilers {
         }),
         // Scheduling.
         Box::new(Scheduler::default()),
+        // After the scheduler, whose bind of a new pod expects the pod's claims unchanged.
+        Box::new(controllers::volume_claim_usage::VolumeClaimUsage),
         // Policy.
         Box::new(controllers::disruption::DisruptionBudgets),
         Box::new(controllers::disruption::StaleDisruptions),

@@ -18,7 +18,7 @@ pub mod event_retention;
 mod fingerprint;
 pub mod flow_schema;
 pub mod garbage_collector;
-mod generated_name;
+pub mod generated_name;
 pub mod job;
 pub mod load_balancer;
 pub mod local_volume;
@@ -44,5 +44,6 @@ pub mod storage_migration;
 pub mod storage_protection;
 pub mod taint_eviction;
 pub mod trust_bundle_publisher;
+pub mod volume_claim_usage;
 
 use crate::world::selector_index;

@@ -1,12 +1,20 @@
 //! The writes that bind a claim and a volume to each other. They belong in one draft, so no half-bound state is ever stored.
 
-use super::{Claim, Edit, Volume, annotation};
+use super::{Claim, Edit, Volume, annotation, record_use};
 use crate::runtime::change::Write;
+use crate::world::World;
+use eventstore::Time;
 use serde_json::json;
 use types::quantity::Quantity;
 
 /// Empty if both are bound already. `edit` holds earlier changes to the claim.
-pub fn bind(claim: &Claim, mut edit: Edit, volume: &Volume) -> Vec<Write> {
+pub fn bind(
+    world: &World,
+    claim: &Claim,
+    mut edit: Edit,
+    volume: &Volume,
+    now: Time,
+) -> Vec<Write> {
     let of_volume = bind_volume(volume, claim);
     if claim.volume_name != *volume.name() {
         edit.set("spec", "volumeName", json!(volume.name()));
@@ -29,6 +37,8 @@ pub fn bind(claim: &Claim, mut edit: Edit, volume: &Volume) -> Vec<Write> {
         };
         edit.set("status", "phase", json!("Bound"));
         edit.set("status", "capacity", capacity);
+        // The claim's first condition `Unused` then needs no write of its own.
+        record_use(world, &claim.cached, &mut edit.object["status"], now);
     }
     if claim.phase == "Pending" {
         let class = spec["volumeAttributesClassName"].clone();

@@ -9,6 +9,7 @@ mod class;
 mod edit;
 mod indexes;
 mod matching;
+mod unused;
 mod volume;
 
 pub use access_modes::AccessModes;
@@ -18,4 +19,5 @@ pub use class::Class;
 pub use edit::Edit;
 pub use indexes::{CLAIMS_BY_VOLUME, VOLUMES_BY_CLAIM, claims_naming, volumes_reserved_for};
 pub use matching::{FREE_VOLUMES, FreeVolumes, WAITING_CLAIMS, WaitingClaims};
+pub use unused::{UNUSED, is_use_recorded, record_use};
 pub use volume::{ClaimRef, Volume};

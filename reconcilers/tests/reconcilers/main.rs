@@ -18,5 +18,6 @@ mod testbed;
 mod triggers;
 mod typed_objects;
 mod unreadable;
+mod volume_claim_usage;
 mod work_queue;
 mod workload_limits;

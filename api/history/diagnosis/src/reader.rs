@@ -231,6 +231,16 @@ impl<'a> Reader<'a> {
             .find(|it| it.record.before == 0)
     }
 
+    /// The oldest retained change of a key, unless it is above `to`. It takes one read, however many changes follow.
+    pub(crate) fn first_change(&self, key: &Key, to: u64) -> Option<Version> {
+        if !self.may_see(key, to) {
+            return None;
+        }
+
+        let first = self.retained(key, self.past.first_change(key, 0))?;
+        first.filter(|it| it.record.revision <= to)
+    }
+
     /// The start of the deletion of an object that is terminating or gone.
     pub(crate) fn deletion(&self, key: &Key, at: u64) -> Option<Version> {
         self.changes(key, 0, at)

@@ -21,6 +21,8 @@ const ABANDONED_VOLUME: &str = "reckon.dev/abandoned-volume";
 const MAX_EARLIER: usize = 4;
 /// Of one StatefulSet.
 const MAX_REPLICAS: usize = 100;
+/// The newest versions of a claim, among which its creation is looked for first.
+const RECENT_VERSIONS: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
@@ -206,11 +208,18 @@ fn in_workload(
 }
 
 /// None if a restore or an undo put the claim back, or if history begins later.
+/// The claim of a CronJob gets two versions from each run, through its condition `Unused`. Those are all read only if an earlier claim
+/// had the name.
 fn creation(scene: Scene, claim: &Decoded, at: u64) -> Option<Version> {
-    let changes = scene.reader.changes(claim.key(), 0, at);
-    let mut own = changes.take_while(|it| it.record.uid == claim.stored.uid());
-    own.find(|it| it.record.before == 0)
-        .filter(|it| !it.is_restore() && !it.is_baseline())
+    let is_own = |it: &Version| it.record.uid == claim.stored.uid();
+    let is_creation = |it: &Version| it.record.before == 0;
+    let mut own = scene.reader.changes(claim.key(), 0, at).take_while(is_own);
+
+    let recent = own.by_ref().take(RECENT_VERSIONS).find(is_creation);
+    recent
+        .or_else(|| scene.reader.first_change(claim.key(), at).filter(is_own))
+        .or_else(|| own.find(is_creation))
+        .filter(|it| is_creation(it) && !it.is_restore() && !it.is_baseline())
 }
 
 /// Whether the claim has the earlier one's data, was there first, or has been accepted without that data.

@@ -7,7 +7,7 @@ use types::scheduler_config::DEFAULT_SCHEDULER;
 const AUTHENTICATED: &str = "system:authenticated";
 
 /// The reconcilers whose service account in Kubernetes has another name.
-const ACCOUNTS: [(&str, &str); 16] = [
+const ACCOUNTS: [(&str, &str); 17] = [
     ("attached-volumes-controller", "attachdetach-controller"),
     ("daemonset-controller", "daemon-set-controller"),
     ("endpoint-cleanup-controller", "endpoint-controller"),
@@ -22,6 +22,7 @@ const ACCOUNTS: [(&str, &str); 16] = [
     ("node-ipam-controller", "node-controller"),
     ("persistentvolume-binder", "persistent-volume-binder"),
     ("persistentvolume-controller", "persistent-volume-binder"),
+    ("pvc-usage-controller", "pvc-protection-controller"),
     ("service-cidr-controller", "service-cidrs-controller"),
     ("serviceaccount-controller", "service-account-controller"),
     ("stale-disruption-controller", "disruption-controller"),

@@ -74,7 +74,7 @@ impl<'a> Context<'a> {
 
     /// None if the two are bound already.
     fn bind(&mut self, claim: &Claim, edit: Edit, volume: &Volume, why: &str) -> Option<Draft> {
-        let writes = bind(claim, edit, volume);
+        let writes = bind(self.world, claim, edit, volume, self.now);
         if writes.is_empty() {
             return None;
         }

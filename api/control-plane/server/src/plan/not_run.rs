@@ -3,6 +3,7 @@
 use super::report::workload;
 use super::sandbox::Sandbox;
 use audit::Viewer;
+use eventstore::Key;
 use kinds::catalog::Catalog;
 use reconcilers::{World, autoscaler, scheduler};
 use std::collections::BTreeSet;
@@ -52,7 +53,7 @@ pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, revision: u
         }
         match &*key.resource {
             "batch/cronjobs" => drop(names.insert("the schedules of CronJobs".to_owned())),
-            "persistentvolumeclaims" => {
+            "persistentvolumeclaims" if !stays_bound(before, sandbox, key) => {
                 let claim = cached.object.to_value();
                 let provisioner = claim["metadata"]["annotations"][PROVISIONER]
                     .as_str()
@@ -69,4 +70,14 @@ pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, revision: u
         .flat_map(|kind| sandbox.registry.webhooks_for(kind));
     let webhooks = BTreeSet::from_iter(webhooks.map(|name| format!("the webhook {name}")));
     webhooks.into_iter().chain(names).take(MAX_NAMES).collect()
+}
+
+/// Whether only controllers write a bound claim, as when its pods come and go. Its provisioner then has nothing to do.
+fn stays_bound(before: &World, sandbox: &Sandbox, claim: &Key) -> bool {
+    let (Some(old), Some(new)) = (before.get(claim), sandbox.world.get(claim)) else {
+        return false;
+    };
+    let is_kept = old.object.uid() == new.object.uid() && !new.object.is_terminating();
+    let was_bound = old.object.to_value()["status"]["phase"] == "Bound";
+    was_bound && is_kept && !sandbox.record.written.contains(claim)
 }

@@ -92,6 +92,11 @@ impl Cluster {
             }
             "elsewhere" => return answers::elsewhere(&self.memory, self.now, &self.key(rest)),
             "times" => return answers::times(&self.memory, self.now, &self.key(rest)),
+            "repeat" => {
+                for count in 0..second.parse::<usize>().unwrap() {
+                    self.line(&tail.replace("$n", &count.to_string()));
+                }
+            }
             "begin" => self.begin(rest),
             "end" => self.end(),
             "as" if rest == "member" => self.memory.is_member = true,

@@ -11,6 +11,7 @@
 //! | `sync PLURAL/NAME REVISION [PLURAL/NAME…]`, `synced` | a manager begins to sync a revision that has these objects, and ends. Its controller, `sa:argo`, `sa:flux` or `sa:helm`, marks what it writes meanwhile |
 //! | `begin WHO helm ACTION VERSION`, `begin WHO kubectl`, `begin WHO undo`, `end` | that user's writes in between are one operation. Helm's release is `shop` |
 //! | `as member`, `as mirror` | from now on the caller has rights only in the namespace and none to Secrets' values, or asks a mirror |
+//! | `repeat COUNT LINE` | that line so many times, with the count so far for `$n` |
 //! | `wait SECONDS` | time passes |
 //! | `certificate TIME`, `hide PLURAL` | when TLS Secrets expire, and a resource that the caller may not read |
 //! | `why [PLURAL/NAME]` | the diagnosis, or the namespace's. `> TEXT` is the result |

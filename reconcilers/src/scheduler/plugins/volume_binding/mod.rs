@@ -110,7 +110,8 @@ impl Plugin for VolumeBinding {
             match choice {
                 Choice::Volume(volume) => {
                     pre_bind.expectations.push(unchanged(&volume.cached));
-                    pre_bind.writes.extend(bind(&need.claim, edit, &volume));
+                    let writes = bind(cycle.world, &need.claim, edit, &volume, cycle.now);
+                    pre_bind.writes.extend(writes);
                 }
                 Choice::Provision(node) => {
                     edit.annotate(annotation::SELECTED_NODE, &node);
