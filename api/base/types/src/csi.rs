@@ -26,3 +26,8 @@ pub fn source(volume: &Value) -> Option<&Value> {
 pub fn requires_attachment(driver: &Value) -> bool {
     driver["spec"]["attachRequired"] != false
 }
+
+/// Whether pods with a driver's volumes may be scheduled only to nodes that have the driver. `driver` is its CSIDriver.
+pub fn must_be_installed(driver: &Value) -> bool {
+    driver["spec"]["preventPodSchedulingIfMissing"] == true
+}

@@ -1,4 +1,5 @@
-//! NodeVolumeLimits: a node has at most as many volumes of a CSI driver as its CSINode allows.
+//! NodeVolumeLimits: a node has at most as many volumes of a CSI driver as its CSINode allows, and none of a driver that it lacks if
+//! the CSIDriver has `preventPodSchedulingIfMissing`.
 
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::plugin::{Cycle, Helped, Plugin, PreFilter, Unfit, Wake};
@@ -7,6 +8,7 @@ use crate::world::{CachedObject, Delta, Index, Pod, World, resource};
 use eventstore::{Key, Text};
 use serde::Deserialize;
 use std::collections::BTreeSet;
+use types::csi;
 
 const ATTACHMENTS_BY_NODE: Index = Index {
     resource: resource::VOLUME_ATTACHMENTS,
@@ -21,6 +23,8 @@ type VolumeId = (Text, Text);
 pub struct NodeVolumeLimits {
     /// The CSI volumes of the current pod.
     wanted: BTreeSet<VolumeId>,
+    /// Those of their drivers that the node must have.
+    required: BTreeSet<Text>,
 }
 
 #[derive(Deserialize)]
@@ -96,17 +100,23 @@ impl Plugin for NodeVolumeLimits {
             wake(resource::CSI_NODES, |delta, _| {
                 Helped::Node(delta.key.name.clone())
             }),
+            wake(resource::CSI_DRIVERS, |_, _| Helped::Concerned),
             wake(resource::VOLUME_ATTACHMENTS, detached),
         ]
     }
 
     fn pre_filter(&mut self, cycle: &Cycle<'_>) -> PreFilter {
+        let world = cycle.world;
+        let has_any = |resource| world.list(resource, None).next().is_some();
         if cycle.pod.claims.is_empty()
-            || cycle.world.list(resource::CSI_NODES, None).next().is_none()
+            || !(has_any(resource::CSI_NODES) || has_any(resource::CSI_DRIVERS))
         {
             return PreFilter::Skip;
         }
-        self.wanted = volumes_of(cycle.world, cycle.cached).collect();
+
+        self.wanted = volumes_of(world, cycle.cached).collect();
+        self.required = self.wanted.iter().map(|(name, _)| name.clone()).collect();
+        self.required.retain(|name| must_be_installed(world, name));
         if self.wanted.is_empty() {
             PreFilter::Skip
         } else {
@@ -116,7 +126,15 @@ impl Plugin for NodeVolumeLimits {
 
     fn filter(&self, cycle: &Cycle<'_>, node: &NodeInfo) -> Result<(), Unfit> {
         let world = cycle.world;
-        let mut limits = limits_of(world, &node.name);
+        let drivers = drivers_of(world, &node.name);
+        let is_missing = |name: &&Text| drivers.iter().all(|driver| driver.name != **name);
+        if let Some(name) = self.required.iter().find(is_missing) {
+            let reason = format!("{name} CSI driver is not installed on the node");
+            return Err(Unfit::unresolvable(reason));
+        }
+
+        let limit_of = |driver: Driver| Some((driver.name, driver.allocatable.count?));
+        let mut limits = Vec::from_iter(drivers.into_iter().filter_map(limit_of));
         limits.retain(|(driver, _)| self.wanted.iter().any(|(wanted, _)| wanted == driver));
         if limits.is_empty() {
             return Ok(());
@@ -155,21 +173,21 @@ fn detached(delta: &Delta, _: &World) -> Helped {
     })
 }
 
-/// The drivers on a node that have a limit.
-fn limits_of(world: &World, node: &str) -> Vec<(Text, usize)> {
+fn must_be_installed(world: &World, driver: &str) -> bool {
+    let cached = world.get(&Key::new(resource::CSI_DRIVERS, "", driver));
+    cached.is_some_and(|cached| csi::must_be_installed(&cached.object.to_value()))
+}
+
+/// The drivers that have registered on a node.
+fn drivers_of(world: &World, node: &str) -> Vec<Driver> {
     let cached = world.get(&Key::new(resource::CSI_NODES, "", node));
     let decoded = cached.and_then(|cached| {
         cached
             .decode(|json| serde_json::from_slice::<WithSpec<CsiNode>>(json))
             .ok()
     });
-    let drivers = decoded
-        .and_then(|decoded| decoded.spec.drivers)
-        .into_iter()
-        .flatten();
-    drivers
-        .filter_map(|driver| Some((driver.name, driver.allocatable.count?)))
-        .collect()
+    let drivers = decoded.and_then(|decoded| decoded.spec.drivers);
+    drivers.unwrap_or_default()
 }
 
 /// A claim without a volume counts as one volume of its class's provisioner.

@@ -5,14 +5,16 @@ use crate::kind::{Column, Context, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::resources::formats::{indexed, joined};
 use crate::resources::strategy::count_generation;
+use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
 use types::error::FieldError;
-use types::json::{items, object_at, set_default, text};
+use types::json::{ensure_map, items, object_at, set_default, text};
 
 const TOKEN_MIN_S: i64 = 600;
 const TOKEN_MAX_S: i64 = 1 << 32;
 const UPDATE_PERIOD_MIN_S: i64 = 10;
+const PREVENTS_SCHEDULING: &str = "preventPodSchedulingIfMissing";
 
 pub static KIND: KindRow = KindRow {
     kind: "CSIDriver",
@@ -29,6 +31,7 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         warnings,
         cells,
+        restore: &DriverRestore,
         ..Hooks::NONE
     },
     ..ROW
@@ -106,6 +109,7 @@ fn default(driver: &mut Value) {
         "storageCapacity",
         "requiresRepublish",
         "seLinuxMount",
+        PREVENTS_SCHEDULING,
     ] {
         set_default(spec, key, false);
     }
@@ -115,7 +119,13 @@ fn default(driver: &mut Value) {
 
 /// A driver has no generation until its spec is first changed.
 fn prepare_update(old: &Value, new: &mut Value, _: &Context) {
-    let changed = old["spec"] != new["spec"];
+    // A driver that an earlier release stored lacks this field. Gaining its default is no change.
+    let with_default = |driver: &Value| {
+        let mut spec = driver["spec"].clone();
+        set_default(ensure_map(&mut spec), PREVENTS_SCHEDULING, false);
+        spec
+    };
+    let changed = with_default(old) != with_default(new);
     count_generation(old, new, changed);
 }
 
@@ -178,7 +188,7 @@ fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
         &old["attachRequired"],
         &new["attachRequired"],
     );
-    found.immutable(
+    found.declared_immutable(
         "spec.volumeLifecycleModes",
         &old["volumeLifecycleModes"],
         &new["volumeLifecycleModes"],
@@ -196,6 +206,22 @@ fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     vec!["spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent possible logging of tokens in volume attributes".to_owned()]
 }
 
+#[derive(Debug)]
+struct DriverRestore;
+
+impl RestoreHooks for DriverRestore {
+    /// A version that an earlier release stored lacks the field. It comes back with the default, which is no difference.
+    fn keep_assigned(&self, current: &Value, restored: &mut Value) {
+        if !current["spec"][PREVENTS_SCHEDULING].is_null() {
+            set_default(
+                ensure_map(&mut restored["spec"]),
+                PREVENTS_SCHEDULING,
+                false,
+            );
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -203,18 +229,12 @@ mod tests {
 
     #[test]
     fn drivers_are_defaulted_validated_and_printed() {
-        let driver = Sample::new(
-            &KIND,
-            "{spec: {volumeLifecycleModes: [], preventPodSchedulingIfMissing: true}}",
-        );
+        let driver = Sample::new(&KIND, "{spec: {volumeLifecycleModes: []}}");
         assert_eq!(
             driver.row(),
             "a|true|false|false|<unset>|false|Persistent|5s"
         );
-        assert_eq!(
-            driver.stored["spec"].get("preventPodSchedulingIfMissing"),
-            None
-        );
+        assert_eq!(driver.stored["spec"][PREVENTS_SCHEDULING], false);
         driver.check_creates(&[
             (
                 "{spec: {fsGroupPolicy: All, volumeLifecycleModes: [Short]}}",
@@ -246,5 +266,33 @@ mod tests {
         let updated = driver.updated("{spec: {tokenRequests: [{audience: a}]}}");
         assert_eq!(updated.stored["metadata"]["generation"], 1);
         assert_eq!((driver.warnings().len(), updated.warnings().len()), (0, 1));
+    }
+
+    #[test]
+    fn only_a_new_value_of_prevent_pod_scheduling_raises_the_generation() {
+        let mut driver = Sample::new(&KIND, "{spec: {}}");
+        ensure_map(&mut driver.stored["spec"]).shift_remove(PREVENTS_SCHEDULING);
+
+        for (patch, prevents, generation) in [
+            ("{metadata: {labels: {a: b}}}", false, None),
+            (
+                "{spec: {preventPodSchedulingIfMissing: false}}",
+                false,
+                None,
+            ),
+            (
+                "{spec: {preventPodSchedulingIfMissing: true}}",
+                true,
+                Some(1),
+            ),
+        ] {
+            let stored = driver.updated(patch).stored;
+            assert_eq!(stored["spec"][PREVENTS_SCHEDULING], prevents, "{patch}");
+            assert_eq!(stored["metadata"]["generation"].as_i64(), generation);
+
+            let mut restored = driver.stored.clone();
+            DriverRestore.keep_assigned(&stored, &mut restored);
+            assert_eq!(restored["spec"][PREVENTS_SCHEDULING], false, "{patch}");
+        }
     }
 }
