@@ -28,6 +28,7 @@ from gitops.conditions import CONDITIONS
 from gitops.judge import Case, Verdict
 from gitops.plan import MIRROR, NAMES, ImpossiblePlan, Plan, draw
 from gitops.scene import Scene
+from lab import rival
 from lab.failure import Failure
 from lab.machines import require_isolation
 
@@ -149,7 +150,9 @@ def main() -> str | None:
     parser.add_argument("--verbose", action="store_true", help="also print the commands and outputs of the cases that pass")
     parser.add_argument("--keep", action="store_true", help="leave the first cluster running after its cases, and keep the logs")
     parser.add_argument("--no-repair", action="store_true", help="with --keep: end each drawn case after its mistake")
+    rival.add_option(parser)
     options = parser.parse_intermixed_args()
+    rival.select(options.rival)
     options.manifests = options.manifests.resolve()
     words = options.cases or [*FIXED_CASES, *map(str, random.sample(range(10**6), DRAWN_CASES)), *MIRROR_CASES]
     words = [case for word in words for case in (CONDITIONS if word == "conditions" else [word])]

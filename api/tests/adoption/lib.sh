@@ -4,7 +4,8 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../ecosystem/lib.sh"
 mkdir "$dir/bin" "$dir/static"
 ln -s "$reckon" "$dir/bin/reckon"
-export PATH=$dir/bin:$PATH HOME=$dir
+PATH=$dir/bin:$("$repository/api/tests/lab/rival.py")
+export PATH HOME=$dir
 cd "$dir" || exit
 
 # commands PAGE HEADING: prints the shell blocks of that section.

@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from lab import processes
+from lab import processes, rival
 from lab.api import Api, Json
 from lab.waiting import until
 
@@ -56,6 +56,7 @@ class Peer:
 def start(program: str, audit_rules: list[Json], flags: str = "", files: pathlib.Path | None = None) -> Iterator[Peer]:
     """Changes to a temporary directory, which has the logs, and begins with the contents of the archive `files`."""
     path = pathlib.Path(program).resolve()
+    rival.select()
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
         os.chdir(folder)
         if files:

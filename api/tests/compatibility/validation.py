@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from access_reviews import Json, Server
+from lab import rival
 
 CORE = "/api/v1/namespaces/default"
 TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"
@@ -38,8 +39,12 @@ DELETE_OPTIONS: list[Any] = [
     {"preconditions": {"resourceVersion": "1"}},
     {"preconditions": {"resourceVersion": 1}},
 ]
-# Reckon must refuse these too, but with other causes. 1.34 does not check that policy, and calls the mounts of a bad volume unknown.
-OTHER_CAUSES = ("pods.initContainers[0].restartPolicy = ", "pods.volumes[0].emptyDir.sizeLimit = ")
+# Reckon must refuse these too, but with other causes. Kubernetes calls the mounts of a bad volume unknown.
+OTHER_CAUSES = ["pods.volumes[0].emptyDir.sizeLimit = "]
+# The same beside a peer before the given minor version. 1.34 does not check that policy.
+OTHER_CAUSES_BEFORE = {"pods.initContainers[0].restartPolicy = ": 35}
+# The packaged kube-apiserver refuses a watch-list of tables. This minor version is the first that is known to serve one.
+TABLE_WATCH_LISTS_SINCE = 38
 
 
 def spoiled(value: Any, path: str) -> Iterator[tuple[str, Any]]:
@@ -66,13 +71,14 @@ def verdict(answer: Json) -> Any:
     return answer["code"], details.get("kind"), sorted({(cause["field"], cause["reason"]) for cause in details.get("causes", [])})
 
 
-def answers(server: Server) -> Iterator[tuple[str, Any]]:
+def answers(server: Server, peer_minor: int) -> Iterator[tuple[str, Any]]:
+    other_causes = (*OTHER_CAUSES, *(what for what, since in OTHER_CAUSES_BEFORE.items() if peer_minor < since))
     server.send(f"{CORE}/serviceaccounts", {"metadata": {"name": "default"}})
     for path, valid in SPECS.items():
         server.must(f"{path}?dryRun=All", {"metadata": {"name": "a"}, "spec": valid})
         for what, spec in spoiled(valid, path.rsplit("/", 1)[1]):
             answer = server.send(f"{path}?dryRun=All", {"metadata": {"name": "a"}, "spec": spec})
-            yield what, answer.get("code") if what.startswith(OTHER_CAUSES) else verdict(answer)
+            yield what, answer.get("code") if what.startswith(other_causes) else verdict(answer)
     for options in DELETE_OPTIONS:
         for target in ("/a", "/absent", "?labelSelector=a"):
             server.send(f"{CORE}/configmaps", {"metadata": {"name": "a", "labels": {"a": "b"}}})
@@ -94,18 +100,19 @@ def answers(server: Server) -> Iterator[tuple[str, Any]]:
 
 
 def ends_watch_list_of_tables(server: Server) -> bool:
-    """The peer refuses this watch, so the expected answer is that of Kubernetes' end-to-end test."""
+    """The expected answer is that of Kubernetes' end-to-end test."""
     watch = "watch=1&timeoutSeconds=2&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=none"
     bookmark = server.send(f"{CORE}/pods?{watch}", accept=TABLE)["object"]
     return [row["object"]["metadata"]["annotations"] for row in bookmark["rows"]] == [{"k8s.io/initial-events-end": "true"}]
 
 
 def main() -> None:
-    theirs = dict(answers(Server("kube-apiserver", Path(sys.argv[1]))))
-    reckon = Server("reckon", Path(os.environ["KUBECONFIG"]))
-    ours = dict(answers(reckon))
-    if not ends_watch_list_of_tables(reckon):
-        sys.exit("the bookmark of a watch-list of tables lacks its row")
+    minor = rival.minor()
+    peer, reckon = Server("kube-apiserver", Path(sys.argv[1])), Server("reckon", Path(os.environ["KUBECONFIG"]))
+    theirs, ours = (dict(answers(server, minor)) for server in (peer, reckon))
+    for server in [reckon, peer] if minor >= TABLE_WATCH_LISTS_SINCE else [reckon]:
+        if not ends_watch_list_of_tables(server):
+            sys.exit(f"{server.name}: the bookmark of a watch-list of tables lacks its row")
     different = [what for what in theirs if theirs[what] != ours[what]]
     for what in different:
         print(f"{what}\n  kube-apiserver: {theirs[what]}\n  reckon: {ours[what]}")

@@ -15,9 +15,15 @@ from views import condition, identity
 
 
 class Why(enum.Enum):
-    VERSION = "Kubernetes has changed since 1.34"
     RACE = "Kubernetes' own result depends on the order of its writes"
     HARMLESS = "documented, and harmless"
+
+
+@dataclass(frozen=True)
+class Since:
+    """Kubernetes does as Reckon from this minor version on, so the row applies only to an older peer."""
+
+    minor: int
 
 
 @dataclass(frozen=True)
@@ -25,11 +31,17 @@ class Accepted:
     families: str
     # A pattern for the start of `PATH: KUBERNETES -> RECKON`, with both values as JSON.
     difference: str
-    why: Why
+    why: Why | Since
     reason: str
     # A pattern for the differences that follow from it. The case then ends, because its further steps would not correspond.
     consequences: str = ""
     when: Callable[[Case], bool] | None = None
+    # A field that only Reckon adds, and that changes no later answer. A case of requests goes on after it.
+    is_inert: bool = False
+
+    def applies(self, family: str, peer_minor: int) -> bool:
+        is_fixed = isinstance(self.why, Since) and peer_minor >= self.why.minor
+        return family in self.families.split() and not is_fixed
 
 
 def has_unavailable_pod(c: Case) -> bool:
@@ -108,14 +120,23 @@ def is_parallel(c: Case) -> bool:
     return any(it["spec"]["podManagementPolicy"] == "Parallel" for it in c.objects("StatefulSet"))
 
 
+def has_unavailable_pod_below_partition(c: Case) -> bool:
+    spec = c.objects("StatefulSet")[0]["spec"]
+    start = spec.get("ordinals", {}).get("start", 0)
+    partition = spec["updateStrategy"].get("rollingUpdate", {}).get("partition", 0)
+    available = {pod["metadata"]["name"] for pod in c.objects("Pod") if identity(pod).endswith("available")}
+    return any(f"a-{ordinal}" not in available for ordinal in range(start, start + partition))
+
+
 def follows_foreground_deletion(word: str) -> Callable[[Case], bool]:
     return lambda c: word in "".join(c.log).partition('"Foreground"')[2]
 
 
 DEPLOYMENTS = "deployment proportional rollback"
+WITH_CLAIMS = "statefulset quota volumes provisioning storage"
 REQUESTS = "create update managers kubectl custom sweep"
 TABLE = [
-    Accepted("job cronjob", r"Job\.status\.startTime:", Why.VERSION, "suspending a Job clears it"),
+    Accepted("job cronjob", r"Job\.status\.startTime:", Since(36), "suspending a Job clears it"),
     Accepted(
         "job",
         r'Job\.status\.conditions\.FailureTarget: "True PodFailurePolicy" -> null',
@@ -139,14 +160,14 @@ TABLE = [
         has_alternative_for_all_devices,
     ),
     Accepted(
-        "devices",
+        "devices pools",
         r"ResourceClaim\.status\.allocation\.devices\.results:",
         Why.HARMLESS,
         "a request gets the devices of one alternative, where Kubernetes keeps a device of one that failed",
         r"Pod<|ResourceClaim",
         mixes_alternatives,
     ),
-    Accepted("provisioning", r"Pod\.nominated: null ->", Why.VERSION, "a pod that waits for its volume names its node"),
+    Accepted("provisioning", r"Pod\.nominated: null ->", Since(35), "a pod that waits for its volume names its node"),
     Accepted("daemonset", r"Pod\.disruption:", Why.RACE, "two controllers race to delete a pod from a tainted node"),
     Accepted(
         DEPLOYMENTS,
@@ -200,10 +221,26 @@ TABLE = [
     Accepted(
         "statefulset",
         r"Pod<\d+ \w+ n (Pending|Running|Running ready) terminating>: null ->",
-        Why.VERSION,
+        Since(37),
         "with Parallel, an outdated pod that is unavailable is replaced whatever maxUnavailable is, as since kubernetes#137666",
         r"StatefulSet\.status|Pod<",
         is_parallel,
+    ),
+    Accepted(
+        "statefulset",
+        r"Pod<\d+ \w+ n Running available terminating>: \[.*\] -> null",
+        Why.HARMLESS,
+        "with Parallel, an unavailable pod below the partition counts against maxUnavailable",
+        r"StatefulSet\.status|Pod<",
+        lambda c: is_parallel(c) and has_unavailable_pod_below_partition(c),
+    ),
+    Accepted(
+        "statefulset",
+        r"StatefulSet\.rolling: true -> null",
+        Since(37),
+        "with OnDelete, the current revision follows once all pods are updated",
+        r"StatefulSet\.status\.currentReplicas|ControllerRevision<",
+        lambda c: any(it["spec"]["updateStrategy"]["type"] == "OnDelete" for it in c.objects("StatefulSet")),
     ),
     Accepted(
         "statefulset",
@@ -306,7 +343,25 @@ TABLE = [
         r"PersistentVolume",
         took_reserved_volume,
     ),
-    Accepted(REQUESTS, r"(Lease.* spec\.(strategy|preferredHolder)|.*stopSignal)", Why.VERSION, "1.34 drops the fields of gates that are off"),
+    Accepted(REQUESTS, r"Lease.* spec\.(strategy|preferredHolder)", Why.HARMLESS, "a Lease keeps the fields of a gate that is off in Kubernetes"),
+    Accepted(REQUESTS, r".*stopSignal", Since(38), "an older Kubernetes drops a stop signal"),
+    Accepted(REQUESTS, r'Pod\b.*httpGet\.protocol: null -> "HTTP1"$', Since(38), "a pod's HTTP probes and hooks have a default protocol", is_inert=True),
+    Accepted(REQUESTS, r"Pod\b.* spec\.resources(\.(requests|limits)[^:]*)?: ", Since(38), "pod-level resources get other defaults from the containers"),
+    Accepted(REQUESTS, r'Job verdict: "422 [^"]*labels\[[^]]*(job-name|controller-uid)\].* -> "200', Since(38), "only a new Job's generated labels are checked"),
+    Accepted(REQUESTS, r"HorizontalPodAutoscaler\b.* metadata\.generation: null -> \d+$", Since(37), "an autoscaler has a generation", is_inert=True),
+    Accepted(
+        REQUESTS,
+        r"CSIDriver\b.* (spec\.preventPodSchedulingIfMissing: null -> false|metadata\.managedFields\..*f:preventPodSchedulingIfMissing: null -> \{\})$",
+        Since(37),
+        "a CSIDriver has a default for preventPodSchedulingIfMissing",
+        is_inert=True,
+    ),
+    Accepted(
+        WITH_CLAIMS,
+        r'PersistentVolumeClaim\.status\.conditions(\.Unused: null -> "[^"]*"|: null -> \{"Unused": "[^"]*"\})$',
+        Since(37),
+        "a claim has the condition Unused",
+    ),
     Accepted(REQUESTS, r'.* verdict: "422 .*Invalid value: \\"null\\".* -> "20', Why.HARMLESS, "server-side apply drops a custom resource's null"),
     Accepted(
         REQUESTS,
@@ -361,16 +416,17 @@ def describe(path: str, theirs: Json, ours: Json) -> str:
     return f"{shape}: {json.dumps(theirs)} -> {json.dumps(ours)}"
 
 
-def judge(family: str, found: list[str], c: Case | None = None) -> Verdict:
+def judge(family: str, found: list[str], peer_minor: int, c: Case | None = None) -> Verdict:
     left = found
     accepted_by = ""
     ended_by = ""
     for row in TABLE:
-        is_met = family in row.families.split() and any(re.match(row.difference, it) for it in found)
+        is_met = row.applies(family, peer_minor) and any(re.match(row.difference, it) for it in found)
         if is_met and (row.when is None or (c is not None and row.when(c))):
             pattern = "|".join(filter(None, [row.difference, row.consequences]))
             left = [it for it in left if not re.match(pattern, it)]
-            accepted_by = row.reason
+            if not row.is_inert:
+                accepted_by = row.reason
             if row.consequences:
                 ended_by = row.reason
     return Verdict(left, accepted_by, ended_by)

@@ -68,6 +68,7 @@ def pod_status(state: str, code: int, restarts: int) -> Json:
 class Case:
     def __init__(self, sides: list[Cluster], family: str, seed: int, namespace: str) -> None:
         self.sides = sides
+        self.peer_minor = sides[0].peer_minor
         self.family = family
         self.seed = seed
         self.ns = namespace
@@ -128,7 +129,9 @@ class Case:
             sent = body(i) if callable(body) else body
             answers.append(side.send(method, url(kind, self.ns, name) + sub, sent, content))
             side.changed[self.ns] = time.monotonic()
-            self.written[side, kind] = int(answers[-1][1].get("metadata", {}).get("resourceVersion", 0))
+            # Only a recent Kubernetes has a version in a Status, so neither side's counts.
+            answer = answers[-1][1]
+            self.written[side, kind] = 0 if answer.get("kind") == "Status" else int(answer.get("metadata", {}).get("resourceVersion", 0))
 
         if method != "DELETE" and all(answer.get("kind") == kind for _, answer in answers):
             self.record.requests.append(Request(self.written[self.sides[-1], kind], answers[0][1]))

@@ -66,8 +66,9 @@ class Change:
 
 
 class Cluster:
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, peer_minor: int) -> None:
         self.folder = folder
+        self.peer_minor = peer_minor  # The minor version of the Kubernetes in this comparison.
         self.kubeconfig = folder / "admin.kubeconfig"
         self.tls = clusters.client_tls(self.kubeconfig)
         self.address: str = re.findall(r"https://([\d.:]+)", self.kubeconfig.read_text())[0]

@@ -28,7 +28,7 @@ def deny(side: Cluster, name: str, operation: str, resource: str, user: str) -> 
 
 
 def ignore_taints(side: Cluster) -> None:
-    side.require("PATCH", f"{SCHEDULER_CONFIGURATIONS}/default", scheduler_configuration("TaintToleration"), MERGE)
+    side.require("PATCH", f"{SCHEDULER_CONFIGURATIONS}/default", scheduler_configuration(side.peer_minor, "TaintToleration"), MERGE)
 
 
 def delete_retained_claims(side: Cluster) -> None:

@@ -35,6 +35,9 @@ from cluster import Cluster
 from injected_faults import FAULTS
 from result import Result
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from lab import rival
+
 CONTROLLERS = [
     workloads.deployment,
     workloads.replicaset,
@@ -59,6 +62,7 @@ SCHEDULER = [
     scheduling.storage,
     scheduling.queue,
     allocation.devices,
+    allocation.pools,
     probes.obstacle,
     probes.spreading,
 ]
@@ -163,7 +167,9 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=30, help="cases at a time; lower it on a busy machine")
     out = Path(os.environ["RECKON_LOGS"], "differences.jsonl") if "RECKON_LOGS" in os.environ else Path(os.devnull)
     parser.add_argument("--out", type=Path, default=out, help="gets each failing case with its operations, as a line of JSON")
+    rival.add_option(parser)
     options = parser.parse_intermixed_args()
+    rival.select(options.rival)
     seeds = [seed for word in options.cases if word not in ("sweep", "faults") for seed in seeds_of(word)]
     unknown = {family for family, _ in seeds} - GENERATORS.keys() - set(mutated_requests.FAMILIES)
     if unknown:
@@ -171,7 +177,8 @@ def main() -> int:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         theirs = stack.enter_context(control_planes.kubernetes(folder / "kubernetes"))
-        ours = stack.enter_context(control_planes.reckon(options.program, folder / "reckon"))
+        ours = stack.enter_context(control_planes.reckon(options.program, folder / "reckon", theirs.peer_minor))
+        print(f"the peer is Kubernetes 1.{theirs.peer_minor}")
         judge = Judge([theirs, ours], options.jobs, options.out)
         for side in judge.sides:
             settling.prepare(side)

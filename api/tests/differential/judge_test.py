@@ -1,4 +1,4 @@
-"""Plants faults in records of correct cases, and requires the invariants to name each. Then checks how the judge counts its cases."""
+"""Plants faults in records of correct cases, and requires the invariants to name each. Then checks how the judge counts its cases, and what depends on its peer."""
 
 import contextlib
 import copy
@@ -7,9 +7,12 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+import accepted
+import control_planes
 import invariants
+import new_fields
 import report
-from case import pod_status
+from case import Case, pod_spec, pod_status
 from cluster import Change, Json
 from judge import Judge
 from record import Record, Request
@@ -139,6 +142,15 @@ class InvariantsTest(unittest.TestCase):
         self.story.remove(pods[0])
         self.expect("StatefulSet a lost the available pod a-1", "StatefulSet a lost the available pod a-0")
 
+    def test_a_stateful_set_recreates_only_outdated_pods(self) -> None:
+        owner = self.story.ask("StatefulSet", replicas=3, updateStrategy={"type": "Recreate"})
+        pods = [self.story.pod("a-0", owner), self.story.pod("a-1", owner), self.story.pod("a-2", owner, "v2")]
+        for pod in pods[:2]:
+            self.story.remove(pod)
+        self.expect()
+        self.story.remove(pods[2])
+        self.expect("StatefulSet a lost the available pod a-2")
+
     def test_a_daemon_set_leaves_few_nodes_without_a_pod(self) -> None:
         pods = self.story.daemon_set(maxUnavailable="34%")
         self.story.remove(pods[0], pods[1])
@@ -176,6 +188,24 @@ class InvariantsTest(unittest.TestCase):
         self.story.record.relabelled.add(released)
         self.expect()
 
+    def test_no_device_is_overcommitted(self) -> None:
+        def allocate(claim: str, device: str, **share: Json) -> str:
+            results = [{"pool": "p", "device": device} | share]
+            return self.story.put("ResourceClaim", claim, status={"allocation": {"devices": {"results": results}}})
+
+        consumed = {"consumesCounters": [{"counterSet": "gpu", "counters": {"memory": {"value": "1Gi"}}}]}
+        shared = {"name": "shared", "allowMultipleAllocations": True, "capacity": {"cores": {"value": "1"}}}
+        sets = [{"name": "gpu", "counters": {"memory": {"value": "1536Mi"}}}]
+        self.story.ask("ResourceSlice", pool={"name": "p"}, sharedCounters=sets, devices=[shared | consumed, {"name": "whole"} | consumed])
+        for claim in "ab":
+            allocate(claim, "shared", shareID=claim, consumedCapacity={"cores": "500m"})
+        self.expect()
+
+        self.story.remove(allocate("c", "shared", shareID="a", consumedCapacity={"cores": "1m"}))
+        allocate("d", "whole")
+        allocate("e", "whole")
+        self.expect("the shares of the device", "the capacity cores", "the counter gpu/memory", "the device whole is given out twice")
+
     def test_a_rollout_keeps_to_its_surge(self) -> None:
         self.story.deployment(surge="1%", unavailable=0)
         self.story.pod("q0", self.story.put("ReplicaSet", "a-new", "Deployment/a", spec={"replicas": 1}))
@@ -206,6 +236,37 @@ class CountingTest(unittest.TestCase):
             self.assertEqual(run_one.call_count, len(runs))
             self.assertIn(f"1 cases: {counts}", printed.getvalue())
         self.assertEqual(report.wording([listed, listed]), ["2 with another text, such as Job Failed: a -> b"])
+
+
+class PeerTest(unittest.TestCase):
+    def test_a_difference_of_version_is_accepted_only_beside_an_older_peer(self) -> None:
+        for family, path, ours in [
+            ("job", "Job.<a>[].status.startTime", True),
+            ("create", "Pod spec.containers[].livenessProbe.httpGet.protocol", "HTTP1"),
+            ("sweep", "HorizontalPodAutoscaler.spec.minReplicas = 1 metadata.generation", 1),
+            ("update", "CSIDriver spec.preventPodSchedulingIfMissing", False),
+            ("volumes", "PersistentVolumeClaim.<a>[].status.conditions", {"Unused": "True NoPodsUsingPVC"}),
+        ]:
+            found = [accepted.describe(path, None, ours)]
+            self.assertEqual(accepted.judge(family, found, 34).unaccepted, [])
+            self.assertEqual(accepted.judge(family, found, 38).unaccepted, found)
+
+        in_template = [accepted.describe("PodTemplate template.spec.containers[].livenessProbe.httpGet.protocol", None, "HTTP1")]
+        self.assertEqual(accepted.judge("create", in_template, 34).unaccepted, in_template)
+
+    def test_a_current_peer_runs_with_its_defaults(self) -> None:
+        tables = (control_planes.GATES, control_planes.API_GATES)
+        self.assertIn("ImageVolume=true", control_planes.gate_flag(34, *tables))
+        self.assertEqual(control_planes.gate_flag(38, *tables), "")
+        for minor, is_disabled in [(34, True), (38, False)]:
+            self.assertEqual("BalancedAllocation" in str(control_planes.scheduler_configuration(minor)), is_disabled)
+
+    def test_new_fields_are_drawn_only_for_a_peer_that_has_them(self) -> None:
+        fields = ["stopSignal", "'protocol'", "'TLS'", "emptyDir", "defaultUser", "'limits'", "RestartAllContainers'", "declaredFeatures"]
+        for minor, expected in [(34, []), (38, fields)]:
+            c = Case([mock.Mock(peer_minor=minor, recorded={})], "job", 1, "c")
+            drawn = str([(new_fields.with_needed_feature(c, new_fields.with_pod_fields(c, pod_spec())), new_fields.node_status(c)) for _ in range(200)])
+            self.assertEqual([field for field in fields if field in drawn], expected)
 
 
 if __name__ == "__main__":

@@ -117,6 +117,7 @@ def kubectl(side: Cluster, flags: str, obj: Json) -> tuple[int, Json]:
 class Api:
     def __init__(self, sides: list[Cluster]) -> None:
         self.sides = sides
+        self.peer_minor = sides[0].peer_minor
         self.schemas: Json = {}  # By reference, and by version and kind.
         self.paths: dict[tuple[str, str], str] = {}
         self.samples: dict[tuple[str, str], list[Json]] = collections.defaultdict(list)
@@ -228,7 +229,7 @@ class Api:
             found = compare(obj["kind"], answers, what)
             result.steps += 1
             result.log.append(f"{what}: {method} {path} {content} {json.dumps(body)} -> {answers[0][0]}")
-            verdict = accepted.judge(family, found)
+            verdict = accepted.judge(family, found, self.peer_minor)
             result.found = verdict.unaccepted
             result.wording += wording(answers)
             has_stored = family in ("managers", "kubectl") or what == "as it is"

@@ -7,6 +7,7 @@ import time
 
 from case import Case, Steps, pod_spec, terminating
 from cluster import MERGE, Json
+from new_fields import node_status, with_needed_feature, with_pod_fields
 from policies import claim_spec, volume_spec
 
 HOST = "kubernetes.io/hostname"
@@ -46,7 +47,7 @@ def node_labels(c: Case) -> Json:
 
 def add_node(c: Case, i: int, small: bool) -> None:
     room = {"cpu": c.one("2", "3") if small else c.one("3", "4", "7", "12"), "memory": c.one("4Gi", "6Gi", "16Gi"), "pods": c.one("4", "110", "110")}
-    name = c.node(f"n{i}", node_labels(c), {"taints": taints(c)}, room | c.some(0.6, **{"example.com/gpu": "2", "ephemeral-storage": "3Gi"}))
+    name = c.node(f"n{i}", node_labels(c), {"taints": taints(c)}, room | c.some(0.6, **{"example.com/gpu": "2", "ephemeral-storage": "3Gi"}), **node_status(c))
     c.create("CSINode", name, spec={"drivers": [{"name": "example.com", "nodeID": name, "allocatable": {"count": c.one(1, 2, 9)}}]})
 
 
@@ -68,6 +69,11 @@ def pod_term(c: Case) -> Json:
     return {"labelSelector": selector, "topologyKey": c.one(HOST, f"{c.ns}/zone")} | c.some(0.2, matchLabelKeys=["rev"])
 
 
+def affinity_term(c: Case) -> Json:
+    term = pod_term(c)
+    return term if "matchLabelKeys" in term else term | c.some(0.15, mismatchLabelKeys=["rev"])
+
+
 def spread(c: Case) -> Json:
     rule = pod_term(c) | {"maxSkew": c.one(1, 1, 2)} | c.some(0.3, nodeTaintsPolicy="Honor")
     rule |= c.some(0.3 * (rule["topologyKey"] != HOST), nodeAffinityPolicy="Ignore")
@@ -85,8 +91,8 @@ def resources(c: Case) -> Json:
 
 def random_pod(c: Case, hard: float) -> Json:
     affinity = {
-        kind: c.some(hard, **{REQUIRED: [pod_term(c) for _ in range(c.one(1, 1, 2))]})
-        | c.some(0.25, **{PREFERRED: [{"weight": c.one(1, 30, 100), "podAffinityTerm": pod_term(c)}]})
+        kind: c.some(hard, **{REQUIRED: [affinity_term(c) for _ in range(c.one(1, 1, 2))]})
+        | c.some(0.25, **{PREFERRED: [{"weight": c.one(1, 30, 100), "podAffinityTerm": affinity_term(c)}]})
         for kind in ("podAffinity", "podAntiAffinity")
     }
     affinity["nodeAffinity"] = c.some(hard, **{REQUIRED: {"nodeSelectorTerms": [node_term(c) for _ in range(c.one(1, 2))]}}) | c.some(
@@ -99,7 +105,7 @@ def random_pod(c: Case, hard: float) -> Json:
     ]
     spreads = list({(s["topologyKey"], s["whenUnsatisfiable"]): s for s in (spread(c) for _ in range(c.one(0, 0, 1, 2)))}.values())
     toleration = c.one({"operator": "Exists"}, {"key": "t", "value": c.one("1", "2")}, {"key": "u", "operator": "Exists", "effect": "NoSchedule"})
-    return pod_spec(
+    spec = pod_spec(
         "v1",
         resources(c) | c.some(hard, ports=[port]),
         nodeSelector={"case": c.ns},
@@ -109,6 +115,7 @@ def random_pod(c: Case, hard: float) -> Json:
         **c.some(tolerations=[toleration]),
         **c.some(0.15, runtimeClassName="heavy"),
     )
+    return with_needed_feature(c, with_pod_fields(c, spec))
 
 
 def pod_labels(c: Case) -> Json:

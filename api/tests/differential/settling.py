@@ -35,7 +35,7 @@ def settle(c: Case, patience_s: float = PATIENCE_S) -> accepted.Verdict:
         if compared != last:
             compared = last
             found = [accepted.describe(*difference) for difference in differences(c.state(0), c.state(-1))]
-            verdict = accepted.judge(c.family, found, c)
+            verdict = accepted.judge(c.family, found, c.peer_minor, c)
         if not verdict.unaccepted:
             return verdict
         if c.is_tie():
@@ -94,7 +94,7 @@ def settles_by_itself(c: Case) -> bool:
 
 def judge_step(c: Case, result: Result) -> None:
     if c.answers:
-        verdict = accepted.judge(c.family, [accepted.describe(*answer) for answer in c.answers], c)
+        verdict = accepted.judge(c.family, [accepted.describe(*answer) for answer in c.answers], c.peer_minor, c)
         result.ended_by = verdict.accepted_by
     else:
         verdict = settle(c)

@@ -25,6 +25,7 @@ NOISE = {
     "topology.kubernetes.io/zone",
     "touched",
     "allocationTimestamp",
+    "shareID",
 }
 
 # The hash of a template, or the suffix of a generated name.
@@ -97,10 +98,13 @@ def view(obj: Json) -> Json:
     seen["deleting"] = "deletionTimestamp" in meta
     seen["owners"] = [o | {"name": o["kind"] != "ReplicaSet" and o["name"]} for o in meta.get("ownerReferences", [])]
     if kind == "Pod":
-        seen |= {key: spec.get(key) for key in ("hostname", "subdomain", "tolerations")}
+        seen |= {key: spec.get(key) for key in ("hostname", "subdomain", "tolerations", "resources", "topologySpreadConstraints")}
+        seen |= {key: spec.get("affinity", {}).get(key) for key in ("podAffinity", "podAntiAffinity")}
+        seen |= {key: spec["containers"][0].get(key) for key in ("readinessProbe", "lifecycle")}
         seen |= {
             "disruption": condition(obj, "DisruptionTarget").get("reason"),
             "env": spec["containers"][0].get("env"),
+            "volumes": [it for it in spec.get("volumes", []) if "emptyDir" in it or "downwardAPI" in it],
             "unscheduled": condition(obj, "PodScheduled").get("reason"),
             "qos": status.get("qosClass"),
             "nominated": "nodeName" not in spec and status.get("nominatedNodeName"),

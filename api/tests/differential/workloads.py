@@ -4,16 +4,24 @@ import time
 
 from case import Case, Steps, can_start, pod_spec, terminating
 from cluster import Json
+from new_fields import with_pod_fields
 from views import identity
 
 STEPS = 18
 # Of a minute, for an operation on a CronJob.
 LAST_SECOND = 45
+RECREATE_SINCE = 38
 SELECTOR = {"matchLabels": {"app": "a"}}
 
 
 def template(**fields: Json) -> Json:
     return {"metadata": {"labels": {"app": "a"}}, "spec": pod_spec(**fields)}
+
+
+def lasting_template(c: Case, **fields: Json) -> Json:
+    """For a case that never changes the image, so that the container can have more fields."""
+    plain = template(**fields)
+    return plain | {"spec": with_pod_fields(c, plain["spec"])}
 
 
 def progress(c: Case, most: int = 99) -> None:
@@ -73,8 +81,9 @@ def deployment(c: Case) -> Steps:
 def statefulset(c: Case) -> Steps:
     def settings() -> Json:
         rolling = {"type": "RollingUpdate", "rollingUpdate": {"partition": c.one(0, 0, 1, 2, 5)}}
+        recreate = [{"type": "Recreate", "rollingUpdate": None}] * 2 if c.peer_minor >= RECREATE_SINCE else []
         return {
-            "updateStrategy": c.one(rolling, rolling, rolling, {"type": "OnDelete", "rollingUpdate": None}),
+            "updateStrategy": c.one(rolling, rolling, rolling, {"type": "OnDelete", "rollingUpdate": None}, *recreate),
             "ordinals": {"start": c.one(0, 1, 3)},
             "persistentVolumeClaimRetentionPolicy": {when: c.one("Retain", "Delete") for when in ("whenDeleted", "whenScaled")},
         }
@@ -135,7 +144,7 @@ def daemonset(c: Case) -> Steps:
 def job(c: Case) -> Steps:
     indexed = c.one(True, False)
     restart = c.one("Never", "Never", "Never", "OnFailure")
-    spec = {"template": template(nodeName=c.node("n"), restartPolicy=restart), "parallelism": c.one(1, 2, 3, 4)} | c.some(0.2, suspend=True)
+    spec = {"template": lasting_template(c, nodeName=c.node("n"), restartPolicy=restart), "parallelism": c.one(1, 2, 3, 4)} | c.some(0.2, suspend=True)
     spec |= c.some(0.6, backoffLimit=c.one(0, 1, 3)) | c.some(1 if indexed else 0.7, completions=c.one(3, 4, 6)) | c.some(podReplacementPolicy="Failed")
     if indexed:
         rule = c.one({"succeededCount": 2}, {"succeededIndexes": "0"}, {"succeededIndexes": "0-2", "succeededCount": 2})
@@ -188,7 +197,7 @@ def replicaset(c: Case) -> Steps:
     """Adoption, release, and the choice of pods to delete. Each pod has its own deletion cost, so that the choice is never free."""
     node = c.node("n")
     costs = c.random.sample([*range(-20, 0), *range(1, 20)], STEPS)
-    c.create("ReplicaSet", "a", spec={"selector": SELECTOR, "template": template(nodeName=node), "replicas": 3})
+    c.create("ReplicaSet", "a", spec={"selector": SELECTOR, "template": lasting_template(c, nodeName=node), "replicas": 3})
     yield
     for step, cost in enumerate(costs):
         action = c.one("scale", "scale", "stray", "stray", "release", "progress", "available", "unready", "Failed")

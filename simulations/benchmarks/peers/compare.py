@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only idle|idle-writes|api|clients|schedule|leader-loss|devices|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only idle|idle-writes|api|clients|schedule|leader-loss|devices|partitions|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
 
 Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
 Reckon has three servers. A ratio above 1 means that Reckon is better.
@@ -7,7 +7,7 @@ Reckon has three servers. A ratio above 1 means that Reckon is better.
 import argparse, contextlib, json, os, pathlib, statistics, subprocess, sys, tempfile, time
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
-from lab import clusters
+from lab import clusters, rival
 import leader_loss
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -65,7 +65,13 @@ LOADS = {
     "devices": [
         ("pods with a claim bound/s, 500 nodes of 8 devices", "schedule -nodes 500 -devices 8 -pods 2000 -c 64", "bound_per_sec", True),
     ],
+    # The pods take every half of every GPU.
+    "partitions": [
+        ("pods with a partition bound/s, 125 nodes of 8 GPUs", "schedule -nodes 125 -devices 8 -partitions -pods 2000 -c 64 -timeout 20m", "bound_per_sec", True),
+    ],
 }
+# The parts that `--only` adds to the one it names. Each part gets new clusters.
+ALSO = {"devices": ["partitions"]}
 
 
 @contextlib.contextmanager
@@ -140,6 +146,8 @@ def measure(start, part):
             result = json.loads(done.stdout.splitlines()[-1]) if done.stdout.strip() else {"errors": done.stderr}
             if any(result.get(key) for key in ("errors", "node_errors", "timeout")) or field not in result:
                 sys.exit(f"{row}: {result}")
+            if "unfit" in result:
+                print("a pod that cannot fit:", result["unfit"], file=sys.stderr)
             if row:
                 figures[row] = result[field]
                 # For binds, this includes the creation of the nodes and the pods.
@@ -165,24 +173,20 @@ def main():
     parser.add_argument("--json", type=pathlib.Path)
     parser.add_argument("--chart", type=pathlib.Path)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--rival", type=pathlib.Path, help="a directory with etcd, kube-apiserver, kube-controller-manager and kube-scheduler")
+    rival.add_option(parser)
     parser.add_argument("--train", action="store_true", help="only send the loads to Reckon, to collect a profile for the compiler")
     args = parser.parse_args()
     if args.train:
         for part in ("idle", "api", "clients", "schedule"):
             measure(lambda folder: reckon(folder, args.program), part)
         return
-    rivals = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
-    if args.rival:
-        if missing := [name for name in rivals if not os.access(args.rival / name, os.X_OK)]:
-            sys.exit(f"{args.rival} lacks {', '.join(missing)}")
-        os.environ["PATH"] = f"{args.rival.resolve()}:{os.environ['PATH']}"
-    for program in (*rivals, args.program):
+    rival.select(args.rival)
+    for program in (*rival.PROGRAMS, args.program):
         print(f"- {pathlib.Path(program).name}:", subprocess.check_output([program, "--version"], text=True).splitlines()[0])
     more_is_better = {row for loads in LOADS.values() for row, _, _, more in loads if more}
     ratios = {}
     print("\n| | Kubernetes | Reckon | Times better | Servers' CPU ms each: Kubernetes | Reckon |\n|---|---|---|---|---|---|")
-    for part in [args.only] if args.only else LOADS:
+    for part in [args.only, *ALSO.get(args.only, [])] if args.only else LOADS:
         runs = [(measure(kubernetes, part), measure(lambda folder: reckon(folder, args.program), part)) for _ in range(args.runs)]
         for row in [row for row in runs[0][0] if isinstance(row, str) and row not in ratios]:
             theirs, ours = ([run[system][row] for run in runs] for system in (0, 1))

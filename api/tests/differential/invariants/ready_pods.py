@@ -58,6 +58,8 @@ def stateful_set(state: State, workload: Json, pod: Json, left: list[Json]) -> b
         return True
     if spec["updateStrategy"]["type"] == "OnDelete" or not is_outdated(pod, spec):
         return False
+    if spec["updateStrategy"]["type"] == "Recreate":
+        return True
 
     limits = spec["updateStrategy"].get("rollingUpdate", {})
     allowed = max(amount(limits.get("maxUnavailable", 1), len(wanted), round_up=False), 1)
