@@ -1,7 +1,7 @@
 //! Decoding of stored JSON into k8s-openapi types.
 //!
 //! Each kind has one non-generic function, so that its large `Deserialize` implementation is compiled once, in this package.
-//! The types drop fields that they do not know. Never write a decoded object back: edit the stored JSON instead.
+//! The types may be older than the schemas, and drop fields that they do not know. Never write a decoded object back: edit the stored JSON.
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use k8s_openapi::api::batch::v1::{CronJob, Job};

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Compiles Kubernetes' OpenAPI v3 documents into data/schemas.json: what the engine needs of each schema, without the prose.
+"""Compiles Kubernetes' OpenAPI v3 documents into data/schemas.json, which has what the engine needs of each schema, and
+data/descriptions.json.gz, which has the prose. Both are derived from the work of the Kubernetes Authors (Apache License 2.0).
 
-    compile.py OPENAPI_V3_DIR                  writes data/schemas.json
-    compile.py OPENAPI_V3_DIR --check          compares, and fails where they differ outside data/newer_than_reference.txt
+    compile.py OPENAPI_V3_DIR                  writes both
+    compile.py OPENAPI_V3_DIR --check          compares, and fails if they differ
     compile.py --go ROOT [ROOT ...]            writes data/go.json and data/protobuf.json, from checkouts of k8s.io/api, apimachinery, …
 
 OPENAPI_V3_DIR holds one document a group version as kube-apiserver serves it at /openapi/v3/…, gzipped (`apis__apps__v1.json.gz`).
@@ -17,8 +18,13 @@ import json
 import pathlib
 import re
 import sys
+from typing import Any
+
+Rows = dict[str, dict[str, Any]]
 
 DATA = pathlib.Path(__file__).resolve().parent / "data"
+DESCRIPTIONS = DATA / "descriptions.json.gz"
+REMOVED = {"description": "Kubernetes has removed this. It is accepted, and dropped."}
 FIRST = {"kind": 0, "apiVersion": 1, "metadata": 2}
 SCALARS = {"string", "bool", "int32", "int64", "int", "float64", "byte"}
 # Types with a JSON form of their own: written even when zero, unless behind a pointer or `omitzero`.
@@ -33,31 +39,43 @@ def main(arguments):
         write(DATA / "protobuf.json", {name: row for name, row in numbers.items() if name in known and row})
         return 0
     facts, numbers = (json.loads((DATA / f"{name}.json").read_text()) for name in ("go", "protobuf"))
-    schemas = compile_documents(pathlib.Path(arguments[0]), facts, numbers)
+    sources = read_documents(pathlib.Path(arguments[0]))
+    schemas = {name: compile_schema(name, source, facts.get(name), numbers.get(name, {})) for name, source in sources.items()}
+    stored = json.loads((DATA / "schemas.json").read_text())
+    keep_removed(schemas, stored)
+    descriptions = {name: describe(row, sources.get(name)) for name, row in sorted(schemas.items())}
+
     if "--check" in arguments:
-        same = without_newer(schemas) == without_newer(json.loads((DATA / "schemas.json").read_text()))
-        print("schemas.json is what the documents say" if same else "schemas.json differs from the documents: run compile.py")
+        same = schemas == stored and descriptions == json.loads(gzip.decompress(DESCRIPTIONS.read_bytes()))
+        print("the compiled schemas are those of the documents" if same else "the compiled schemas differ from the documents: run compile.py")
         return 0 if same else 1
-    # What Kubernetes has removed stays accepted.
-    for name, known in json.loads((DATA / "schemas.json").read_text()).items():
-        kept = schemas.setdefault(name, known)
-        for field, row in known.get("fields", {}).items():
-            kept["fields"].setdefault(field, row)
+
     write(DATA / "schemas.json", schemas)
+    DESCRIPTIONS.write_bytes(gzip.compress(json.dumps(descriptions, separators=(",", ":")).encode(), mtime=0))
     return 0
 
 
-def without_newer(schemas: dict[str, dict]) -> dict[str, dict]:
-    for name, *fields in map(str.split, (DATA / "newer_than_reference.txt").read_text().splitlines()):
-        if name == "#" or fields == ["*"]:
-            schemas.pop(name, None)
-            continue
-        for field in fields:
-            if field == ".":
-                schemas[name].pop("required", None)
-            else:
-                schemas[name]["fields"].pop(field, None)
-    return schemas
+def keep_removed(schemas: Rows, stored: Rows) -> None:
+    """Adds the kinds and fields that Kubernetes has removed, with the types that they use, because stored objects may have them."""
+    for name, row in stored.items():
+        if "gvk" in row:
+            schemas.setdefault(name, row)
+        if name in schemas:
+            for field, removed in row.get("fields", {}).items():
+                schemas[name]["fields"].setdefault(field, removed)
+
+    while missing := set(re.findall(r'"ref": "([^"]+)"', json.dumps(schemas))) - schemas.keys():
+        schemas.update({name: stored[name] for name in missing})
+
+
+def describe(row: dict[str, Any], source: dict[str, Any] | None) -> dict[str, Any]:
+    """The descriptions of a schema and its fields, in OpenAPI's layout. A removed schema has no source."""
+
+    def text(node: dict[str, Any] | None) -> dict[str, str]:
+        return REMOVED if node is None else {key: value for key, value in node.items() if key == "description"}
+
+    properties = (source or {}).get("properties", {})
+    return text(source) | {"properties": {field: text(properties.get(field)) for field in row.get("fields", {})}}
 
 
 def write(path, table):
@@ -69,12 +87,12 @@ def write(path, table):
 # ---- the documents ----------------------------------------------------------------------------------------------------------
 
 
-def compile_documents(folder, facts, numbers):
-    schemas = {}
+def read_documents(folder: pathlib.Path) -> Rows:
+    schemas: Rows = {}
     for path in sorted(folder.glob("*.json.gz")):
         document = json.loads(gzip.decompress(path.read_bytes()))
         for name, schema in document.get("components", {}).get("schemas", {}).items():
-            schemas.setdefault(name, compile_schema(name, schema, facts.get(name), numbers.get(name, {})))
+            schemas.setdefault(name, schema)
     return schemas
 
 
@@ -110,7 +128,6 @@ def compile_field(schema, fact):
         ("x-kubernetes-map-type", "map"),
         ("x-kubernetes-patch-merge-key", "merge_key"),
         ("x-kubernetes-patch-strategy", "strategy"),
-        ("enum", "enum"),
         ("default", "default"),
     ):
         if source in schema:
@@ -135,7 +152,7 @@ def compile_type(schema):
     if reference:
         return {"ref": reference.rpartition("/")[2]}
     row = {}
-    for source in ("type", "format"):
+    for source in ("type", "format", "enum"):
         if source in schema:
             row[source] = schema[source]
     if "items" in schema:
@@ -155,8 +172,7 @@ def go_facts(roots):
         for path in sorted(root.rglob("*.go")):
             if path.name.endswith("_test.go") or "generated" in path.name or path.name == "doc.go":
                 continue
-            package = f"{module}/{path.parent.relative_to(root)}"
-            structs, named = packages.setdefault(openapi_prefix(package), ({}, {}))
+            structs, named = packages.setdefault(openapi_prefix(module, root, path.parent), ({}, {}))
             read_go(path.read_text(), structs, named)
     facts, numbers = {}, {}
     for prefix, (structs, named) in packages.items():
@@ -173,9 +189,12 @@ def go_facts(roots):
     return facts, numbers
 
 
-def openapi_prefix(package):
-    """k8s.io/api/core/v1 -> io.k8s.api.core.v1"""
-    host, _, rest = package.partition("/")
+def openapi_prefix(module: str, root: pathlib.Path, folder: pathlib.Path) -> str:
+    """k8s.io/api/core/v1 -> io.k8s.api.core.v1, unless the package declares another name."""
+    doc = folder / "doc.go"
+    if doc.exists() and (declared := re.search(r"\+k8s:openapi-model-package=(\S+)", doc.read_text())):
+        return declared.group(1)
+    host, _, rest = f"{module}/{folder.relative_to(root)}".partition("/")
     return ".".join(reversed(host.split("."))) + "." + rest.replace("/", ".")
 
 

@@ -49,6 +49,26 @@ mod tests {
     use crate::SchemaSet;
     use serde_json::json;
 
+    /// A new default would change a stored template when it is applied again, and so start a rollout.
+    #[test]
+    fn the_schemas_state_no_default_that_an_earlier_release_lacks() {
+        let mut found = Vec::new();
+        for schema in SchemaSet::builtin().schemas() {
+            let defaulted = schema.fields().iter().filter(|it| it.default.is_some());
+            found.extend(defaulted.map(|it| format!("{}.{}", schema.short_name(), it.name)));
+        }
+
+        let known = "PodCertificateRequestSpec.maxExpirationSeconds \
+            AzureDiskVolumeSource.kind AzureDiskVolumeSource.cachingMode AzureDiskVolumeSource.fsType AzureDiskVolumeSource.readOnly \
+            ContainerPort.protocol FileKeySelector.optional GRPCAction.service \
+            ISCSIPersistentVolumeSource.iscsiInterface ISCSIVolumeSource.iscsiInterface \
+            RBDPersistentVolumeSource.keyring RBDPersistentVolumeSource.pool RBDPersistentVolumeSource.user \
+            RBDVolumeSource.keyring RBDVolumeSource.pool RBDVolumeSource.user ReplicationControllerSpec.replicas \
+            ScaleIOPersistentVolumeSource.fsType ScaleIOPersistentVolumeSource.storageMode \
+            ScaleIOVolumeSource.fsType ScaleIOVolumeSource.storageMode ServicePort.protocol DeviceToleration.operator";
+        assert_eq!(found.join(" "), known);
+    }
+
     #[test]
     fn stated_defaults_are_set_where_absent() {
         let schema = SchemaSet::builtin()

@@ -25,6 +25,10 @@ use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::OnceLock;
 
+/// The descriptions of the built-in schemas and their fields, by the Kubernetes Authors (Apache License 2.0). It is a gzipped JSON object
+/// with one OpenAPI schema for each name.
+pub static DESCRIPTIONS: &[u8] = include_bytes!("data/descriptions.json.gz");
+
 /// One named type: `io.k8s.api.core.v1.PodSpec`.
 #[derive(Debug)]
 pub struct Schema {

@@ -26,7 +26,7 @@ fn fill(ty: &Type, path: String, paths: &mut Vec<String>) -> Value {
 
 /// Judges by the field's name alone.
 fn resource_named_at(path: &str) -> Option<&'static str> {
-    // The scheduler copies this from the claims that the pod names elsewhere.
+    // Kubernetes has removed this field, which repeated the claims that the pod names elsewhere.
     if path.starts_with("status.nodeAllocatableResourceClaimStatuses") {
         return None;
     }

@@ -322,7 +322,7 @@ mod tests {
     #[test]
     fn the_table_is_compiled_from_the_documents() {
         let home = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-        let Some(documents) = prerequisites::reference("kube-reference/openapi-v3") else {
+        let Some(documents) = prerequisites::reference("kube-reference-1.38/openapi-v3") else {
             return;
         };
         let run = std::process::Command::new("python3")

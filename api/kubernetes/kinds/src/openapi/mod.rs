@@ -50,11 +50,9 @@ impl OpenApi {
             documents.entry(name).or_default().virtual_kinds.push(kind);
             builtin.virtual_kinds.push(kind);
         }
-        let groups = builtin.kinds.iter().map(|kind| kind.group.as_str());
-        let groups: BTreeSet<&str> = groups
-            .chain(virtual_kinds.iter().map(|kind| kind.group))
-            .collect();
-        builtin.listings = Listing::all(groups);
+        let versions = builtin.kinds.iter().map(|it| (&*it.group, it.version()));
+        let versions = versions.chain(virtual_kinds.iter().map(|it| (it.group, it.version)));
+        builtin.listings = Listing::all(&BTreeSet::from_iter(versions));
         for listing in &builtin.listings {
             documents
                 .entry(listing.name.clone())

@@ -5,6 +5,7 @@ use super::format::{META, reference};
 use crate::kind::{Kind, Subresource, VirtualKind};
 use schema::{Schema, SchemaSet};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 
 /// Custom kinds lack the last of each.
 const MEDIA_TYPES: [&str; 3] = [
@@ -18,7 +19,7 @@ const PATCH_TYPES: [&str; 4] = [
     "application/merge-patch+json",
     "application/strategic-merge-patch+json",
 ];
-const LIST_PARAMETERS: [(&str, &str); 10] = [
+const LIST_PARAMETERS: [(&str, &str); 11] = [
     ("allowWatchBookmarks", "boolean"),
     ("continue", "string"),
     ("fieldSelector", "string"),
@@ -27,6 +28,7 @@ const LIST_PARAMETERS: [(&str, &str); 10] = [
     ("resourceVersion", "string"),
     ("resourceVersionMatch", "string"),
     ("sendInitialEvents", "boolean"),
+    ("shardSelector", "string"),
     ("timeoutSeconds", "integer"),
     ("watch", "boolean"),
 ];
@@ -62,7 +64,8 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub fn all<'a>(groups: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
+    /// `versions` has each group with each of its versions.
+    pub fn all(versions: &BTreeSet<(&str, &str)>) -> Vec<Self> {
         let listing = |name: &str, operation: &str, schema: String| Self {
             name: name.to_owned(),
             operation: operation.to_owned(),
@@ -75,6 +78,13 @@ impl Listing {
                 &format!("get{}APIGroup", group_word(group)),
                 format!("{META}.APIGroup"),
             ),
+        };
+        let of_version = |&(group, version): &(&str, &str)| {
+            listing(
+                &document_name(group, version),
+                &format!("get{}{}APIResources", group_word(group), capital(version)),
+                format!("{META}.APIResourceList"),
+            )
         };
         let roots = [
             listing("apis", "getAPIVersions", format!("{META}.APIGroupList")),
@@ -94,7 +104,11 @@ impl Listing {
                 String::new(),
             ),
         ];
-        groups.into_iter().map(of_group).chain(roots).collect()
+
+        let groups = BTreeSet::from_iter(versions.iter().map(|(group, _)| *group));
+        let groups = groups.into_iter().map(of_group);
+        let versions = versions.iter().map(of_version);
+        groups.chain(versions).chain(roots).collect()
     }
 }
 

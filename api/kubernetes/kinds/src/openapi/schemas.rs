@@ -117,7 +117,6 @@ fn render_field(row: &Value, format: Format) -> Value {
         out["default"] = zero;
     }
     let copied = [
-        ("enum", "enum"),
         ("list", "x-kubernetes-list-type"),
         ("keys", "x-kubernetes-list-map-keys"),
         ("map", "x-kubernetes-map-type"),
@@ -139,7 +138,8 @@ fn render_type(row: &Value, format: Format) -> Value {
         return reference(name, format);
     }
     let mut out = json!({});
-    copy(row, &mut out, &[("type", "type"), ("format", "format")]);
+    let copied = [("type", "type"), ("format", "format"), ("enum", "enum")];
+    copy(row, &mut out, &copied);
     if let Some(items) = row.get("items") {
         out["items"] = render_type(items, format);
     }

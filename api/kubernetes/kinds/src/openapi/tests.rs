@@ -1,11 +1,11 @@
 //! The documents as a whole.
 
+use super::format::META;
 use crate::catalog::Catalog;
 use crate::testing::example::widgets;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::io::Read;
-use types::json::{entries, text};
+use types::json::{ensure_map, entries, text};
 
 fn parse(bytes: &[u8]) -> Value {
     serde_json::from_slice(bytes).unwrap()
@@ -79,43 +79,62 @@ fn every_served_kind_is_described_in_both_versions() {
     }
 }
 
+/// kube-apiserver's v2 document, or `None` if the test is to be skipped.
+fn reference() -> Option<Value> {
+    let path = prerequisites::reference("kube-reference-1.38/openapi-v2.json.gz")?;
+    let unpacked = flate2::read::GzDecoder::new(std::fs::File::open(path).unwrap());
+    Some(parse(std::io::read_to_string(unpacked).unwrap().as_bytes()))
+}
+
 #[test]
-fn descriptions_are_those_of_kubernetes() {
-    let Some(path) = prerequisites::reference("kube-reference/openapi-v2.json.gz") else {
+fn definitions_are_those_of_kubernetes() {
+    const KINDS: &str = "x-kubernetes-group-version-kind";
+    let Some(mut expected) = reference() else {
         return;
     };
-    let file = std::fs::File::open(path).unwrap();
-    let mut bytes = Vec::new();
-    flate2::read::GzDecoder::new(file)
-        .read_to_end(&mut bytes)
-        .unwrap();
-    let (expected, found) = (parse(&bytes), parse(&Catalog::builtin().openapi().v2()));
-    for (name, schema) in entries(&found["definitions"]) {
-        // k8s-openapi does not describe lists, so their texts are Reckon's own.
-        if name.ends_with("List") && schema["properties"]["items"].is_object() {
-            continue;
+    let mut found = parse(&Catalog::builtin().openapi().v2());
+    let is_removed = |it: &Value| text(&it["description"]).starts_with("Kubernetes has removed");
+    let (expected, found) = (
+        ensure_map(&mut expected["definitions"]),
+        ensure_map(&mut found["definitions"]),
+    );
+
+    // Only the deprecated `/watch/` paths refer to this one.
+    expected.shift_remove(&format!("{META}.WatchEvent"));
+    // Kubernetes lists these options once for each group.
+    let options = format!("{META}.DeleteOptions");
+    expected[&options][KINDS] = found[&options][KINDS].clone();
+    found.retain(|_, schema| !is_removed(schema));
+
+    assert_eq!(
+        BTreeSet::from_iter(found.keys()),
+        BTreeSet::from_iter(expected.keys())
+    );
+    for (name, schema) in found {
+        if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+            properties.retain(|_, property| !is_removed(property));
         }
-        let expected = &expected["definitions"][name];
-        let newer = include_str!("../../../schema/src/data/newer_than_reference.txt")
-            .lines()
-            .find_map(|it| it.strip_prefix(name)?.strip_prefix(' '));
-        let is_newer =
-            |field: &str| newer.is_some_and(|it| it.split(' ').any(|it| it == field || it == "*"));
-        assert!(
-            is_newer(".") || schema["description"] == expected["description"],
-            "{name}"
-        );
-        for (field, property) in entries(&schema["properties"]).filter(|it| !is_newer(it.0)) {
-            // kube-apiserver appends a list of the values of `enum`, which k8s-openapi lacks.
-            let expected = text(&expected["properties"][field]["description"]);
-            let expected = expected.split("Possible enum values:").next().unwrap();
-            assert_eq!(
-                text(&property["description"]).trim_end(),
-                expected.trim_end(),
-                "{name} {field}"
-            );
-        }
+        assert_eq!(*schema, expected[name.as_str()], "{name}");
     }
+}
+
+#[test]
+fn paths_are_those_of_kubernetes() {
+    let Some(expected) = reference() else {
+        return;
+    };
+    let found = parse(&Catalog::builtin().openapi().v2());
+    let paths = |document: &Value| {
+        let all = entries(&document["paths"]).map(|(path, _)| path.clone());
+        // Reckon does not describe the deprecated form of a watch, or the paths below a proxy.
+        BTreeSet::from_iter(
+            all.filter(|path| !path.contains("/watch/") && !path.ends_with("{path}")),
+        )
+    };
+
+    let (found, expected) = (paths(&found), paths(&expected));
+    let differing = Vec::from_iter(found.symmetric_difference(&expected));
+    assert!(differing.is_empty(), "{differing:#?}");
 }
 
 #[test]

@@ -23,6 +23,12 @@ fn objects_come_out_in_canonical_form() {
             json!({"kind": "Pod", "apiVersion": "v1", "metadata": {}, "spec": {"containers": [{"name": "m", "env": [{"name": "a", "valueFrom": {"resourceFieldRef": {"divisor": "0", "resource": "x"}}}], "ports": [{"containerPort": 0}], "resources": {"limits": {"cpu": "500m", "memory": "1024"}}}], "priority": 0},
                "status": {"conditions": [{"lastProbeTime": null, "lastTransitionTime": "2024-01-02T02:04:05Z", "status": "", "type": "Ready"}]}}),
         ),
+        // Kubernetes has removed this field, and a stored pod may have it.
+        (
+            "Pod",
+            json!({"status": {"nodeAllocatableResourceClaimStatuses": [{"resourceClaimName": "c", "resources": {"cpu": "1"}}]}}),
+            json!({"kind": "Pod", "apiVersion": "v1", "metadata": {}, "spec": {"containers": null}, "status": {"nodeAllocatableResourceClaimStatuses": [{"resourceClaimName": "c", "resources": {"cpu": "1"}}]}}),
+        ),
         (
             "Deployment",
             json!({"spec": {"replicas": 0, "minReadySeconds": 0, "strategy": {"rollingUpdate": {"maxSurge": "25%", "maxUnavailable": 1}}, "template": {"spec": {"containers": []}}}}),
