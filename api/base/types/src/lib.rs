@@ -38,7 +38,7 @@ pub mod write;
 pub use k8s_openapi;
 
 /// The Kubernetes release whose API is served. Servers and nodes both report it.
-pub const KUBERNETES_VERSION: &str = "1.37.0";
+pub const KUBERNETES_VERSION: &str = "1.38.0";
 
 /// The second number of [`KUBERNETES_VERSION`].
 pub fn kubernetes_minor() -> u32 {

@@ -112,9 +112,11 @@ fn insert_names(resource: &mut Value, kind: &Kind) {
 
 /// The first 8 bytes of SHA-256 over `group/version/Kind` of the storage version. Clients use it to see that the storage version changed.
 fn storage_version_hash(kind: &Kind) -> String {
-    // Kubernetes stores its definitions in a version that it no longer serves.
-    let version = match kind.group.as_str() {
-        "apiextensions.k8s.io" => "v1beta1",
+    // Kubernetes stores these in a version that it does not serve by default.
+    let version = match (kind.group.as_str(), kind.kind.as_str()) {
+        ("apiextensions.k8s.io" | "storagemigration.k8s.io", _)
+        | ("certificates.k8s.io", "ClusterTrustBundle" | "PodCertificateRequest") => "v1beta1",
+        ("resource.k8s.io", "DeviceTaintRule") => "v1beta2",
         _ => &kind.storage_version,
     };
     let digest = Sha256::digest(format!("{}/{version}/{}", kind.group, kind.kind));

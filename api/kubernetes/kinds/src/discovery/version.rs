@@ -27,7 +27,7 @@ pub fn document(build: &Build, platform: &str) -> Value {
     })
 }
 
-/// `v1.37.0+reckon.0.4.0`: a semantic version, whose build part says who serves it.
+/// `v1.38.0+reckon.0.7.0`: a semantic version, whose build part says who serves it.
 pub fn git_version(build: &str) -> String {
     format!("v{KUBERNETES_VERSION}+reckon.{build}")
 }
@@ -43,10 +43,10 @@ mod tests {
             ..Build::WITHOUT_COMMIT
         };
         let document = document(&build, "linux/amd64");
-        assert_eq!(document["gitVersion"], "v1.37.0+reckon.0.1.0");
+        assert_eq!(document["gitVersion"], "v1.38.0+reckon.0.1.0");
         assert_eq!(
             [&document["minor"], &document["minCompatibilityMinor"]],
-            ["37", "36"]
+            ["38", "37"]
         );
         let Some(reference) = crate::resources::recorded::reference("version.json") else {
             return;
@@ -57,7 +57,7 @@ mod tests {
                 .map(|map| map.keys().cloned().collect::<Vec<_>>())
         };
         assert_eq!(keys(&document), keys(&reference));
-        for key in ["major", "platform"] {
+        for key in ["major", "minor", "emulationMinor", "platform"] {
             assert_eq!(document[key], reference[key], "{key}");
         }
     }

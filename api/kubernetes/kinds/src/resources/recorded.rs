@@ -20,6 +20,8 @@ pub fn context() -> Context {
         now: "2026-01-02T03:04:05Z".to_owned(),
         user: "admin".to_owned(),
         suffix: "x7k2m".to_owned(),
+        level: eventstore::MAX_SUPPORTED_VERSION,
+        is_restore: false,
     }
 }
 
@@ -50,38 +52,9 @@ pub fn messages(what: &str, found: Vec<FieldError>, expected: &[&str]) {
 
 const EXCHANGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/exchanges");
 
-/// A document of `kube-reference`, or `None` if the test is to be skipped.
+/// A document of `kube-reference-1.38`, or `None` if the test is to be skipped.
 pub fn reference(path: &str) -> Option<Value> {
-    prerequisites::reference(&format!("kube-reference/{path}")).map(|file| read(&file))
-}
-
-/// A discovery document, or a list of objects, without the resources that Kubernetes has added since the recordings.
-pub fn without_newer(value: &Value) -> Value {
-    let is_newer = |item: &Value| {
-        let names = [&item["name"], &item["resource"], &item["metadata"]["name"]]
-            .map(types::json::text)
-            .concat();
-        [
-            "clustertrustbundles",
-            "podcertificaterequests",
-            "devicetaintrules",
-            "storagemigration.k8s.io",
-        ]
-        .iter()
-        .any(|it| names.contains(it))
-    };
-    match value {
-        Value::Array(items) => items
-            .iter()
-            .filter(|it| !is_newer(it))
-            .map(without_newer)
-            .collect(),
-        Value::Object(map) => map
-            .iter()
-            .map(|(key, it)| (key.clone(), without_newer(it)))
-            .collect(),
-        other => other.clone(),
-    }
+    prerequisites::reference(&format!("kube-reference-1.38/{path}")).map(|file| read(&file))
 }
 
 /// A scenario of the recorded exchanges.
@@ -487,10 +460,6 @@ fn compare(path: &str, expected: &Value, ours: &Value, found: &mut Vec<String>) 
         .is_some_and(|text| text.starts_with('<') && text.ends_with('>') && text != "<none>");
     match (expected, ours) {
         _ if expected == ours || (is_placeholder && !ours.is_null()) => {}
-        // A default that came after the recordings.
-        _ if path == ".spec.updateStrategy.rollingUpdate"
-            && *expected == json!({"partition": 0})
-            && *ours == json!({"partition": 0, "maxUnavailable": 1}) => {}
         (Value::Object(theirs), Value::Object(own)) => {
             for key in theirs
                 .keys()

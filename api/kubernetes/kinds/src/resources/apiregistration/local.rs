@@ -58,7 +58,7 @@ impl RestoreHooks for Restore {
 mod tests {
     use super::*;
     use crate::catalog::Catalog;
-    use crate::resources::recorded::{context, decoded, reference, without_newer};
+    use crate::resources::recorded::{context, decoded, reference};
     use crate::resources::strategy;
     use types::json::items;
 
@@ -83,9 +83,9 @@ mod tests {
         let Some(expected) = reference("initial-objects/apiservices.json") else {
             return;
         };
-        let known = without_newer(&objects().into());
-        assert_eq!(items(&known).len(), items(&expected["items"]).len());
-        for (object, expected) in items(&known).iter().cloned().zip(items(&expected["items"])) {
+        let known = objects();
+        assert_eq!(known.len(), items(&expected["items"]).len());
+        for (object, expected) in known.into_iter().zip(items(&expected["items"])) {
             let mut object = decoded(kind, object);
             strategy::create(kind, &mut object, &context()).unwrap();
             for field in [

@@ -1,9 +1,11 @@
 //! CSINode: the CSI drivers that are installed on one node.
 
 use super::ROW;
-use crate::kind::{Column, Hooks, KindRow, Nature};
+use crate::kind::{Column, Hooks, KindRow, Nature, Subresource};
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::formats::indexed;
+use crate::resources::status::keep_all_but_status_and_managers;
+use crate::resources::strategy::keep_status;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,10 +20,13 @@ pub static KIND: KindRow = KindRow {
     plural: "csinodes",
     singular: "csinode",
     nature: Nature::Observed,
+    subresources: &[Subresource::Status],
     schema: "io.k8s.api.storage.v1.CSINode",
     columns: COLUMNS,
     unconditional_update: false,
     hooks: Hooks {
+        prepare_update: |old, new, _| keep_status(old, new),
+        prepare_status: |old, new, _| keep_all_but_status_and_managers(old, new),
         validate,
         validate_update,
         cells,
@@ -101,7 +106,25 @@ fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resources::recorded::{context, decoded};
     use crate::resources::sample::Sample;
+    use crate::resources::strategy;
+
+    #[test]
+    fn a_status_update_changes_nothing_else() {
+        let kind = KIND.to_kind();
+        let stored = json!({"metadata": {"name": "a"}, "spec": {"drivers": [{"name": "a.io", "nodeID": "i"}]}});
+        let sent = json!({"metadata": {"name": "a", "labels": {"b": "c"}}, "status": {"storageHealth": [{"name": "a.io"}]}});
+        let (stored, mut sent) = (decoded(&kind, stored), decoded(&kind, sent));
+
+        let warnings = strategy::update_status(&kind, &stored, &mut sent, &context()).unwrap();
+
+        assert_eq!(sent, stored);
+        assert_eq!(
+            warnings,
+            ["status.storageHealth: not supported; the field is dropped"]
+        );
+    }
 
     #[test]
     fn nodes_are_validated_and_printed() {
