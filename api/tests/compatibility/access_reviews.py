@@ -2,7 +2,7 @@
 
 Each default role is bound to a group of its own. RBAC only adds rights, so one refused review with many groups shows that each of them is
 refused. A question therefore takes one review for each role that allows it, and one for all the others.
-Every difference must be listed in access_reviews.txt, and every line there must be seen.
+Every difference must be listed in access_reviews.txt, and every line there that applies to the peer's version must be seen.
 """
 
 import functools
@@ -173,21 +173,22 @@ def node_reviews(resources: set[tuple[str, str]], rules: list[Json]) -> Iterator
 def compare_errors(servers: list[Server]) -> Iterator[str]:
     asked, path = on("get", "", "pods", "default"), {"nonResourceAttributes": {"verb": "get", "path": "/"}}
     empty = {"resourceAttributes": {"fieldSelector": {}, "labelSelector": {"requirements": [{"key": "a", "operator": "In"}]}}}
-    reviews: list[tuple[str, Json]] = [
-        ("subjectaccessreviews", {}),
-        ("subjectaccessreviews", {"user": "u"} | empty),
-        ("selfsubjectaccessreviews", asked),
-        ("selfsubjectaccessreviews", {}),
-        ("namespaces/kube-system/localsubjectaccessreviews", {"user": "u"} | asked),
-        ("namespaces/default/localsubjectaccessreviews", {"user": "u"} | asked),
-        ("namespaces/default/localsubjectaccessreviews", {"user": "u"} | path),
-        ("selfsubjectrulesreviews", {}),
+    reviews: list[tuple[str, str, Json]] = [
+        ("subjectaccessreviews", "empty", {}),
+        ("subjectaccessreviews", "selectors", {"user": "u"} | empty),
+        ("selfsubjectaccessreviews", "valid", asked),
+        ("selfsubjectaccessreviews", "empty", {}),
+        ("namespaces/kube-system/localsubjectaccessreviews", "other-namespace", {"user": "u"} | asked),
+        ("namespaces/default/localsubjectaccessreviews", "valid", {"user": "u"} | asked),
+        ("namespaces/default/localsubjectaccessreviews", "path", {"user": "u"} | path),
+        ("selfsubjectrulesreviews", "empty", {}),
     ]
-    for resource, spec in reviews:
+    for resource, case, spec in reviews:
         answers = [server.send(f"{REVIEWS}/{resource}", {"spec": spec}) for server in servers]
         own, peer = ((answer["status"], answer.get("code"), answer.get("message"), answer.get("details")) for answer in answers)
         if own != peer:
-            yield f"answer {resource} {spec}: {own} / {peer}"
+            print(f"{resource} {spec}: {own} / {peer}")
+            yield f"{'text' if own[:2] == peer[:2] else 'answer'} {resource} {case}"
 
 
 def is_aggregated(server: Server) -> bool:
@@ -197,10 +198,15 @@ def is_aggregated(server: Server) -> bool:
     return all(rule in rules for part in ("view", "edit", "admin") for rule in roles[f"system:aggregate-to-{part}"]["rules"])
 
 
-def expected() -> set[str]:
-    lines = Path(__file__).with_suffix(".txt").read_text().splitlines()
-    rows = [[word.split(",") for word in line.split()] for line in lines if line and not line.startswith("#")]
-    return {" ".join(words) for row in rows for words in itertools.product(*row)}
+def expected(peer_minor: int) -> set[str]:
+    differences: set[str] = set()
+    applies = True
+    for line in Path(__file__).with_suffix(".txt").read_text().splitlines():
+        if section := re.fullmatch(r"\[before 1\.(\d+)\]", line):
+            applies = peer_minor < int(section[1])
+        elif applies and line and not line.startswith("#"):
+            differences.update(" ".join(words) for words in itertools.product(*(word.split(",") for word in line.split())))
+    return differences
 
 
 def main() -> None:
@@ -232,7 +238,7 @@ def main() -> None:
         found.update(*pool.map(lambda question: compare_roles(servers, question, roles), asked))
         found.update(*pool.map(lambda spec: compare(servers, "node", spec), by_node))
 
-    known = expected()
+    known = expected(int(servers[1].must("/version")["minor"].rstrip("+")))
     for line in sorted(found - known):
         print(f"unexpected difference: {line}")
     for line in sorted(known - found):

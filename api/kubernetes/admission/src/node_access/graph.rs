@@ -9,16 +9,17 @@ use types::json::text;
 const PODS: &str = "pods";
 const VOLUMES: &str = "persistentvolumes";
 /// The resources that the graph is made from, as the store names them.
-pub const RESOURCES: [&str; 4] = [
+pub const RESOURCES: [&str; 5] = [
     PODS,
     VOLUMES,
     "storage.k8s.io/volumeattachments",
     "resource.k8s.io/resourceslices",
+    "certificates.k8s.io/podcertificaterequests",
 ];
 
 #[derive(Debug, Default)]
 pub struct Graph {
-    /// For each pod, attachment and slice: its node, and the objects that it links to that node, itself included.
+    /// For each pod, attachment, slice and certificate request: its node, and the objects that it links to that node, itself included.
     placed: BTreeMap<Key, (Text, Vec<Key>)>,
     /// How many of those link a node to an object.
     links: BTreeMap<(Text, Key), usize>,

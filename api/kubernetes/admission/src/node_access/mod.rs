@@ -77,12 +77,7 @@ impl Request<'_> {
             ("coordination.k8s.io", "leases") => self.lease(),
             ("storage.k8s.io", "csinodes") => self.csi_node(),
             ("resource.k8s.io", "resourceslices") => self.resource_slice(),
-            ("certificates.k8s.io", "podcertificaterequests") => require(
-                access.subresource.is_empty()
-                    && (self.is(&["create"])
-                        || (self.is(&["list", "watch"]) && self.selects_own())),
-                "can only create PodCertificateRequests, or list/watch them with spec.nodeName field selector",
-            ),
+            ("certificates.k8s.io", "podcertificaterequests") => self.certificate_request(),
             _ => require(RULES.iter().any(|rule| rule.allows(access)), ""),
         }
     }
@@ -204,17 +199,37 @@ impl Request<'_> {
 
     fn csi_node(&self) -> Checked {
         require(
-            self.is(ON_ONE_OBJECT),
-            "can only get, create, update, patch, or delete a CSINode",
+            self.access.subresource != "status",
+            "CSINode status access requires CSIVolumeHealth feature",
         )?;
         require(
             self.access.subresource.is_empty(),
             "cannot authorize CSINode subresources",
         )?;
         require(
+            self.is(ON_ONE_OBJECT),
+            "can only get, create, update, patch, or delete a CSINode",
+        )?;
+        require(
             self.is_own_or_new(),
             "can only access CSINode with the same name as the requesting node",
         )
+    }
+
+    fn certificate_request(&self) -> Checked {
+        require(
+            self.access.subresource.is_empty(),
+            "nodes may not access the status subresource of PodCertificateRequests",
+        )?;
+        match self.access.verb.as_str() {
+            "create" => Ok(()),
+            "get" => self.related(),
+            "list" | "watch" => require(
+                self.selects_own(),
+                "can only list/watch podcertificaterequests with nodeName field selector",
+            ),
+            verb => Err(format!("nodes may not {verb} podcertificaterequests")),
+        }
     }
 
     fn resource_slice(&self) -> Checked {

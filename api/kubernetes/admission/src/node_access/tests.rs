@@ -46,6 +46,7 @@ fn a_node_reaches_only_what_its_pods_need() {
     let placed = json!({"spec": {"nodeName": "a"}});
     graph.update(&Key::new(RESOURCES[2], "", "x"), Some(&placed));
     graph.update(&Key::new(RESOURCES[3], "", "x"), Some(&placed));
+    graph.update(&Key::new(RESOURCES[4], "n", "x"), Some(&placed));
     // request, allowed to the pod's node, allowed to another
     for (request, own, other) in [
         ("get secrets n/pull", true, false),
@@ -83,6 +84,17 @@ fn a_node_reaches_only_what_its_pods_need() {
         ),
         ("update coordination.k8s.io:leases n/a", false, false),
         ("patch storage.k8s.io:csinodes /a", true, false),
+        ("patch storage.k8s.io:csinodes/status /a", false, false),
+        (
+            "get certificates.k8s.io:podcertificaterequests n/x",
+            true,
+            false,
+        ),
+        (
+            "patch certificates.k8s.io:podcertificaterequests/status n/x",
+            false,
+            false,
+        ),
         ("list services /", true, true),
         ("list certificates.k8s.io:clustertrustbundles /", true, true),
         (

@@ -177,45 +177,11 @@ fn reconciliation_only_adds_and_respects_autoupdate() {
 
 #[test]
 fn the_defaults_are_those_of_a_new_kubernetes_cluster() {
-    let Some(folder) = prerequisites::reference("kube-reference/initial-objects") else {
+    let Some(folder) = prerequisites::reference("kube-reference-1.38/initial-objects") else {
         return;
     };
     let mut defaults = defaults::objects();
     defaults.retain(|(key, _)| !key.name.starts_with("reckon:"));
-    // The reference is of Kubernetes 1.36.
-    let newer = [
-        ":cluster-trust-bundle-discovery",
-        "-clustertrustbundle-publisher",
-        ":podcertificaterequestcleaner",
-        ":storage-version-migrator-controller",
-    ];
-    defaults.retain(|(key, _)| !newer.iter().any(|it| key.name.ends_with(it)));
-    for (role, resource) in [
-        ("system:node", "clustertrustbundles"),
-        ("system:node", "podcertificaterequests"),
-        ("system:kube-scheduler", "devicetaintrules"),
-        (
-            "system:controller:device-taint-eviction-controller",
-            "devicetaintrules",
-        ),
-        (
-            "system:controller:device-taint-eviction-controller",
-            "devicetaintrules/status",
-        ),
-        ("system:controller:node-controller", "leases"),
-    ] {
-        let (_, role) = defaults
-            .iter_mut()
-            .find(|it| it.0 == Key::new(CLUSTER_ROLES, "", role))
-            .unwrap();
-        let rules = role["rules"].as_array_mut().unwrap();
-        rules.remove(
-            rules
-                .iter()
-                .position(|it| it["resources"] == json!([resource]))
-                .unwrap(),
-        );
-    }
     let mut count = 0;
     for (resource, file) in [
         (CLUSTER_ROLES, "clusterroles"),
