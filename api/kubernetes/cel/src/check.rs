@@ -371,10 +371,7 @@ pub(super) fn mismatch(id: u64, expected: &Type, found: &Type) -> Problem {
 }
 
 fn undeclared(id: u64, name: &str) -> Problem {
-    problem(
-        id,
-        format!("undeclared reference to '{name}' (in container '')"),
-    )
+    problem(id, format!("undeclared reference to '{name}'"))
 }
 
 fn no_overload(id: u64, name: &str, has_target: bool, types: &[Type]) -> Problem {

@@ -154,7 +154,7 @@ fn call<'s>(name: &str, arguments: &[Bound<'s>]) -> (f64, Bound<'s>) {
             let sum = Bound::sized(a.size + b.size, a.is_list || b.is_list);
             return (if sum.is_list { 1.0 } else { sum.traversal() }, sum);
         }
-        ("@in", [_, list]) if list.is_list => list.size,
+        ("@in", [_, list]) | ("includes", [list, _]) if list.is_list => list.size,
         ("matches" | "find" | "findAll", [text, pattern, ..]) => {
             text.traversal() * (pattern.size / 4.0).ceil()
         }

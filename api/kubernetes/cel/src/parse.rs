@@ -31,6 +31,20 @@ pub(super) fn parse(source: &str) -> Result<IdedExpr, String> {
     })
 }
 
+/// Whether an expression calls a method with one of these names. It need not compile.
+pub fn calls_method(source: &str, names: &[&str]) -> bool {
+    use TokenKind::*;
+    let mut lexer = Lexer::new(source);
+    let tokens = std::iter::repeat_with(|| lexer.lex())
+        .take_while(|token| !matches!(token.kind, TokEnd | TokError))
+        .filter(|token| !matches!(token.kind, TokWhitespace | TokComment));
+    let tokens = Vec::from_iter(tokens);
+    tokens.array_windows().any(|[dot, name, bracket]| {
+        (dot.kind, name.kind, bracket.kind) == (TokDot, TokIdent, TokLeftParen)
+            && names.contains(&&source[name.start..name.end])
+    })
+}
+
 pub(super) fn too_deep() -> String {
     format!("expression recursion limit exceeded: {MAX_NESTING}")
 }

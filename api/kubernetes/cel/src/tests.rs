@@ -56,7 +56,7 @@ fn compile_errors() {
         1 + !! ERROR: <input>:1:4: Syntax error
         'a !! Syntax error
         has(data) !! invalid argument to has() macro
-        other == 1 !! 1:1: undeclared reference to 'other' (in container '')
+        other == 1 !! 1:1: undeclared reference to 'other'
         data.other() !! undeclared reference to 'other'
         cel.bind(a, 1, a) !! undeclared reference to 'cel'
         Object{} !! undeclared reference to 'Object'
@@ -74,8 +74,22 @@ fn compile_errors() {
         timestamp('today') !! invalid timestamp argument
     "#,
     );
-    let expected = "ERROR: <input>:2:9: undeclared reference to 'b' (in container '')\n |  'é' == b\n | ........^";
+    let expected = "ERROR: <input>:2:9: undeclared reference to 'b'\n |  'é' == b\n | ........^";
     assert_eq!(run("true &&\n 'é' == b"), Err(expected.to_owned()));
+}
+
+#[test]
+fn a_call_of_a_method_is_found_without_compiling() {
+    for (source, expected) in [
+        ("'é' == a.includes(1)", true),
+        ("a. // comment\n includes (1)", true),
+        ("a.includes == 1 || includes(1) || a.excludes(1)", false),
+        ("a == 'b.includes(1)' // a.includes(1)", false),
+        ("'a.includes(", false),
+    ] {
+        let found = crate::calls_method(source, &["includes"]);
+        assert_eq!(found, expected, "{source}");
+    }
 }
 
 #[test]

@@ -13,6 +13,7 @@ pub(super) const SIGNATURES: &[&str] = &[
     "sort(self list<T>) -> list<T> for int uint double bool duration timestamp string bytes",
     "sum(self list<T>) -> T for int uint double duration",
     "indexOf lastIndexOf(self list<A>, A) -> int",
+    "includes(self dyn, dyn) -> bool",
     "slice(self list<A>, int, int) -> list<A>",
     "reverse distinct(self list<A>) -> list<A>",
     "flatten(self list<list<A>>) -> list<A>",
@@ -29,6 +30,8 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
             return Ok(Value::list((0..*count).map(Int).collect()));
         }
         [Value::List(list), rest @ ..] => (list, rest),
+        // A device's attribute may be one value or a list.
+        [single, wanted] if name == "includes" => return Ok(Bool(equal(single, wanted, budget)?)),
         _ => return Err(Error::NoOverload),
     };
     Ok(match (name, rest) {
@@ -49,6 +52,7 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
             let values = list.to_vec(budget)?.into_iter();
             sort_by_key(values.map(|value| (value.clone(), value)).collect(), budget)?
         }
+        ("includes", [wanted]) => Bool(contains(list, wanted, budget)?),
         ("indexOf", [wanted]) => find(list, wanted, 0..list.len(), budget)?,
         ("lastIndexOf", [wanted]) => find(list, wanted, (0..list.len()).rev(), budget)?,
         ("slice", [Int(start), Int(end)]) => slice(list, *start, *end, budget)?,

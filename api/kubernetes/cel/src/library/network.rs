@@ -16,6 +16,7 @@ pub(super) const SIGNATURES: &[&str] = &[
     "containsIP(self net.CIDR, T) -> bool for net.IP string",
     "containsCIDR(self net.CIDR, T) -> bool for net.CIDR string",
     "ip(self net.CIDR) -> net.IP",
+    "isMask(self net.CIDR) -> bool",
     "masked(self net.CIDR) -> net.CIDR",
     "prefixLength(self net.CIDR) -> int",
 ];
@@ -47,6 +48,7 @@ pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>], budget: &mut Budget)
             Bool(network.contains(&parse_cidr(text)?))
         }
         ("ip", [Cidr(network)]) => Ip(network.addr()),
+        ("isMask", [Cidr(network)]) => Bool(*network == network.trunc()),
         ("masked", [Cidr(network)]) => Cidr(network.trunc()),
         ("prefixLength", [Cidr(network)]) => Int(network.prefix_len().into()),
         _ => return Err(Error::NoOverload),

@@ -115,6 +115,7 @@ fn strings() {
 fn lists_and_sets() {
     table(
         r#"
+        [1, 2].includes(2) && ![1, 2].includes(3) && ![1, 2].includes([1, 2]) && 'a'.includes('a') && !'ab'.includes('a') && !dyn(1).includes('a')
         [1, 2, 2].isSorted() && !['b', 'a'].isSorted() && [1, 2].sum() == 3 && [0.5, 1.0].sum() == 1.5 && [2, 1, 3].min() == 1 && [2, 3, 1].max() == 3
         [1, 2, 1].indexOf(1) == 0 && [1, 2, 1].lastIndexOf(1) == 2 && [1].indexOf(2) == -1 && dyn([1]).indexOf(dyn(1)) == 0
         [1, 2, 3].slice(1, 2) == [2] && [1, 2].reverse() == [2, 1] && [1, 2, 1].distinct() == [1, 2] && lists.range(3) == [0, 1, 2]
@@ -176,6 +177,7 @@ fn addresses_and_networks() {
         ip.isCanonical('2001:db8::a') && !ip.isCanonical('2001:DB8::A') && string(ip('2001:DB8::A')) == '2001:db8::a'
         ip('::').isUnspecified() && ip('127.0.0.2').isLoopback() && ip('ff02::1').isLinkLocalMulticast() && ip('169.254.1.1').isLinkLocalUnicast()
         ip('10.0.0.1').isGlobalUnicast() && !ip('255.255.255.255').isGlobalUnicast()
+        cidr('10.0.0.0/8').isMask() && !cidr('10.0.0.1/8').isMask() && cidr('::1/128').isMask()
         isCIDR('10.0.0.1/8') && !isCIDR('10.0.0.0/33') && !isCIDR('10.0.0.0') && cidr('10.0.0.1/8').masked() == cidr('10.0.0.0/8')
         [cidr('10.0.0.1/8')].all(c, c.containsIP('10.1.1.1') && !c.containsIP(ip('::1')) && c.containsCIDR('10.1.0.0/16') && !c.containsCIDR(cidr('10.0.0.0/7')) && c.prefixLength() == 8 && c.ip() == ip('10.0.0.1'))
         ip('a').family() == 4 !! IP Address "a" parse error
