@@ -6,6 +6,7 @@ use admission::plugins::node_port_range::NodePortRange;
 use apiserver::service_accounts::keys;
 use eventstore::{LEASES, Object, Time};
 use kinds::catalog::Catalog;
+use kinds::resources::disabled_fields;
 use security::https::certificates;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -78,6 +79,17 @@ pub(super) fn is_served(object: &Object, custom: &BTreeSet<String>) -> bool {
     }
 }
 
+/// Each as the object's key and the field's path.
+fn fields_without_effect(object: &Object) -> Vec<String> {
+    let catalog = Catalog::builtin();
+    let Some(kind) = catalog.by_resource(&object.key.resource) else {
+        return Vec::new();
+    };
+
+    let paths = disabled_fields::used_by(kind, &object.to_value());
+    Vec::from_iter(paths.iter().map(|path| format!("{} {path}", object.key)))
+}
+
 pub(super) fn objects(snapshot: &Snapshot, report: &mut Report) {
     let custom = snapshot.custom_resources();
     let unserved = snapshot
@@ -85,13 +97,10 @@ pub(super) fn objects(snapshot: &Snapshot, report: &mut Report) {
         .values()
         .filter(|it| !is_served(it, &custom));
     report.refuse_for("resources", "Reckon does not serve these resources in the source's version, so their objects would be lost", BTreeSet::from_iter(unserved.map(|it| &it.key.resource)));
-    let claims = snapshot
-        .list("resource.k8s.io/resourceclaims")
-        .chain(snapshot.list("resource.k8s.io/resourceclaimtemplates"));
     report.refuse_for(
-        "resource-claims",
-        "Reckon allocates only whole devices: it has no shared counters or capacity, binding conditions, or extended resources from classes",
-        claims.map(|(key, _)| key),
+        "fields",
+        "these fields belong to features that Reckon lacks, and would have no effect",
+        snapshot.objects.values().flat_map(fields_without_effect),
     );
     let range = NodePortRange::of_namespace(&snapshot.get("namespaces", "", "kube-system"));
     let outside = snapshot.list("services").filter(|(_, service)| {
@@ -137,7 +146,10 @@ pub fn check_writers(copied: &Snapshot, later: &Snapshot, report: &mut Report) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::source::object_of;
+    use kinds::kind::Kind;
     use serde_json::json;
+    use std::path::Path;
 
     fn names(check: impl FnOnce(&mut Report)) -> String {
         let mut report = Report::default();
@@ -181,7 +193,28 @@ mod tests {
                 "resource.k8s.io/v1beta1",
                 "ResourceClaim",
                 json!({}),
-                "resources resource-claims",
+                "resources",
+            ),
+            (
+                "resource.k8s.io/resourceclaims",
+                "resource.k8s.io/v1",
+                "ResourceClaim",
+                json!({"devices": {"requests": [{"exactly": {"capacity": {"requests": {"memory": "1Gi"}}}}]}}),
+                "",
+            ),
+            (
+                "resource.k8s.io/resourceslices",
+                "resource.k8s.io/v1",
+                "ResourceSlice",
+                json!({"skipNodeOperations": ["*"]}),
+                "fields",
+            ),
+            (
+                "apps/statefulsets",
+                "apps/v1",
+                "StatefulSet",
+                json!({"updateStrategy": {"type": "Recreate"}}),
+                "",
             ),
         ] {
             let snapshot = Snapshot::of([(
@@ -191,9 +224,70 @@ mod tests {
             assert_eq!(names(|report| objects(&snapshot, report)), expected);
         }
         assert_eq!(
-            ["37", "38+"].map(|minor| names(|report| version(&json!({"minor": minor}), report))),
-            ["", "version"]
+            ["37", "38", "38+", "39"]
+                .map(|minor| names(|report| version(&json!({"minor": minor}), report))),
+            ["", "", "", "version"]
         );
+    }
+
+    /// The bodies of a recorded kube-apiserver's answers, in one area.
+    fn recorded_answers(area: &str) -> Vec<Value> {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/exchanges");
+        let mut bodies = Vec::new();
+        for file in std::fs::read_dir(root.join(area)).unwrap() {
+            let bytes = std::fs::read(file.unwrap().path()).unwrap();
+            let scenario: Value = serde_json::from_slice(&bytes).unwrap();
+            let steps = items(&scenario["steps"]).iter();
+            bodies.extend(steps.map(|step| step["expect"]["body"].clone()));
+        }
+        bodies
+    }
+
+    #[test]
+    fn every_resource_of_the_recorded_kubernetes_can_be_imported() {
+        let answers = recorded_answers("discovery");
+        let mut empty = Vec::new();
+        for group in answers.iter().flat_map(|it| items(&it["items"])) {
+            let name = text(&group["metadata"]["name"]);
+            let within = |last: &Value| match name {
+                "" => text(last).to_owned(),
+                name => format!("{name}/{}", text(last)),
+            };
+            // The first version is the preferred one. The group events.k8s.io shows the core group's Events again.
+            let version = &group["versions"][0];
+            for resource in items(&version["resources"]) {
+                if items(&resource["verbs"]).contains(&json!("watch")) && name != "events.k8s.io" {
+                    let object = json!({"apiVersion": within(&version["version"]), "kind": resource["responseKind"]["kind"], "metadata": {"name": "a"}});
+                    empty.push(object_of(&within(&resource["resource"]), &object).unwrap());
+                }
+            }
+        }
+
+        assert!(empty.len() > 55, "only {} resources", empty.len());
+        for object in empty {
+            assert!(is_served(&object, &BTreeSet::new()), "{}", object.key);
+        }
+    }
+
+    #[test]
+    fn the_recorded_kubernetes_adds_no_field_that_is_refused() {
+        let catalog = Catalog::builtin();
+        let mut checked = 0;
+        for mut body in ["controllers", "crud", "defaulting"]
+            .into_iter()
+            .flat_map(recorded_answers)
+        {
+            let is_own = |kind: &&Kind| body["kind"] == kind.kind.as_str();
+            let Some(kind) = catalog.served().iter().find(is_own) else {
+                continue;
+            };
+            body["metadata"] = json!({"name": "a"});
+
+            let object = object_of(&kind.resource(), &body).unwrap();
+            assert_eq!(fields_without_effect(&object), [""; 0]);
+            checked += 1;
+        }
+        assert!(checked > 100, "only {checked} objects were checked");
     }
 
     #[test]

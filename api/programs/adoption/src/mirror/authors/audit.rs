@@ -258,6 +258,32 @@ mod tests {
         }
     }
 
+    /// Since Kubernetes 1.38, the Status of a binding, an eviction or a deletion has the version that the request made.
+    #[test]
+    fn a_status_with_a_version_explains_only_that_version() {
+        let request = |verb: &str, subresource: &str, version: &str| {
+            json!({"verb": verb, "objectRef": {"resource": "pods", "name": "a", "subresource": subresource},
+                "responseObject": {"kind": "Status", "metadata": {"resourceVersion": version}}})
+        };
+        for (verb, subresource, action) in [
+            ("create", "binding", Action::Update),
+            ("create", "eviction", Action::Delete),
+            ("delete", "", Action::Delete),
+        ] {
+            let mut log = log(&[
+                ("ann", 4_980, request(verb, subresource, "6")),
+                ("bob", 4_990, request(verb, subresource, "7")),
+            ]);
+            let change = Observation {
+                action,
+                ..seen(Timing::Prompt, 5_000, 5_000)
+            };
+
+            let author = log.explain(&change).unwrap().author;
+            assert_eq!((&*author.user, author.certainty), ("bob", Certainty::Exact));
+        }
+    }
+
     #[test]
     fn a_backlog_is_matched_in_order_only_with_as_many_requests() {
         let (mut log, change) = (
