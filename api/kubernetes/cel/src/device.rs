@@ -64,14 +64,6 @@ pub fn selects(
     device: &Json,
     budget: &mut Budget,
 ) -> Result<bool, Error> {
-    let attribute = |it: &Json| match entries(it).next()? {
-        (sort, Json::String(text)) if sort == "version" => {
-            Some(Value::Semver(semver::Version::parse(text).ok()?.into()))
-        }
-        (_, Json::String(text)) => Some(Value::string(text.as_str())),
-        (_, Json::Bool(value)) => Some(Value::Bool(*value)),
-        (_, other) => other.as_i64().map(Value::Int),
-    };
     let capacity = |it: &Json| {
         Some(Value::Quantity(
             Quantity::parse(text(&it["value"])).ok()?.into(),
@@ -105,6 +97,24 @@ pub fn selects(
     Ok(true)
 }
 
+/// One value, or a list of them in a field such as `ints`.
+fn attribute<'a>(attribute: &Json) -> Option<Value<'a>> {
+    let (field, value) = entries(attribute).next()?;
+    let single = |value: &Json| match value {
+        Json::String(text) if field.starts_with("version") => {
+            Some(Value::Semver(semver::Version::parse(text).ok()?.into()))
+        }
+        Json::String(text) => Some(Value::string(text.as_str())),
+        Json::Bool(value) => Some(Value::Bool(*value)),
+        other => other.as_i64().map(Value::Int),
+    };
+
+    match value {
+        Json::Array(values) => Option::from_iter(values.iter().map(single)).map(Value::list),
+        value => single(value),
+    }
+}
+
 /// A name without a domain has the driver's.
 fn by_domain<'a>(driver: &str, values: &Json, read: fn(&Json) -> Option<Value<'a>>) -> Value<'a> {
     let mut domains = BTreeMap::<_, Vec<_>>::new();
@@ -135,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_selector_sees_typed_attributes_by_domain() {
-        let device = json!({"attributes": {"v": {"version": "1.10.0"}, "b.test/n": {"int": 2}}, "capacity": {"memory": {"value": "1Gi"}}});
+        let device = json!({"attributes": {"v": {"version": "1.10.0"}, "b.test/n": {"int": 2}, "numa": {"ints": [0, 1]}, "all": {"versions": ["1.0.0"]}}, "capacity": {"memory": {"value": "1Gi"}}});
         for (selector, expected) in [
             (
                 "device.attributes['a.test'].v.isGreaterThan(semver('1.9.0'))",
@@ -150,6 +160,13 @@ mod tests {
                 Ok(false),
             ),
             ("has(device.attributes['c.test'].n)", Ok(false)),
+            ("device.attributes['a.test'].numa.includes(1)", Ok(true)),
+            ("2 in device.attributes['a.test'].numa", Ok(false)),
+            ("device.attributes['b.test'].n.includes(2)", Ok(true)),
+            (
+                "device.attributes['a.test'].all.exists(it, it == semver('1.0.0'))",
+                Ok(true),
+            ),
             (
                 "device.attributes['c.test'].n == 1",
                 Err(failed("no such key: n")),

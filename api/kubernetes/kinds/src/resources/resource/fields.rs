@@ -1,13 +1,15 @@
 //! Validation of the fields that several device kinds have: names, selectors, opaque configuration and binding conditions.
 
-use crate::resources::checks::Findings;
-use crate::resources::formats::{Indexed, indexed};
+use crate::resources::checks::{Findings, NOT_NEGATIVE};
+use crate::resources::formats::{Indexed, amount, indexed};
 use serde_json::{Value, json};
-use types::json::{items, text};
+use types::json::{entries, items, text};
 use types::names;
 
 pub(super) const CONFIGS_MAX: usize = 32;
 pub(super) const TAINT_EFFECTS: &[&str] = &["NoExecute", "NoSchedule", "None"];
+pub const NOT_A_VERSION: &str =
+    "must be a string compatible with semver.org spec 2.0.0, with at most 18 digits in numbers";
 const SELECTORS_MAX: usize = 32;
 const EXPRESSION_MAX_BYTES: usize = 10 << 10;
 const OPAQUE_MAX_BYTES: usize = 10 << 10;
@@ -105,6 +107,9 @@ pub(super) fn pool_name(name: &Value, path: String, found: &mut Findings) {
 /// The name of an attribute or a capacity: a C identifier, with an optional domain before it.
 pub(super) fn attribute_name(name: &str, path: &str, found: &mut Findings) {
     let identifier = match name.split_once('/') {
+        Some((_, rest)) if rest.contains('/') => {
+            return found.invalid(path, name, "must not contain more than one slash");
+        }
         Some(("", _)) => return found.invalid(path, "", "the domain must not be empty"),
         Some((_, "")) => return found.invalid(path, "", "the name must not be empty"),
         Some((domain, identifier)) => {
@@ -125,6 +130,32 @@ pub(super) fn attribute_name(name: &str, path: &str, found: &mut Findings) {
             identifier,
             "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric characters or '_' \
              (e.g. 'my_name',  or 'MY_NAME',  or 'MyName', regex used for validation is '[A-Za-z_][A-Za-z0-9_]*')",
+        );
+    }
+}
+
+/// Quantities by the names of a device's capacities.
+pub fn capacities(amounts: &Value, path: &str, found: &mut Findings) {
+    for (name, value) in entries(amounts) {
+        attribute_name(name, path, found);
+        not_negative(value, format!("{path}[{name}]"), found);
+    }
+}
+
+pub fn not_negative(quantity: &Value, path: String, found: &mut Findings) {
+    if amount(quantity).sign() < 0 {
+        found.invalid(path, quantity.clone(), NOT_NEGATIVE);
+    }
+}
+
+/// The node selector of a slice or a device has one term, because an allocation joins those of its devices.
+pub fn single_term(holder: &Value, path: &str, found: &mut Findings) {
+    let terms = &holder["nodeSelector"]["nodeSelectorTerms"];
+    if items(terms).len() > 1 {
+        found.invalid(
+            format!("{path}.nodeSelector.nodeSelectorTerms"),
+            terms.clone(),
+            "must have exactly one node selector term",
         );
     }
 }

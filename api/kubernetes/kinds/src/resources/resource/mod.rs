@@ -2,7 +2,7 @@
 
 pub mod claim;
 pub mod deviceclass;
-mod fields;
+pub(super) mod fields;
 pub mod slice;
 pub mod taint_rule;
 

@@ -12,6 +12,7 @@ use types::json::{ensure_map, items, set_default, text};
 use types::names;
 
 const CONDITIONS_MAX: usize = 8;
+const SELECTED_BY: [&str; 3] = ["driver", "pool", "device"];
 
 pub static KIND: KindRow = KindRow {
     kind: "DeviceTaintRule",
@@ -36,6 +37,7 @@ pub static KIND: KindRow = KindRow {
         prepare_status: |old, new, _| keep_metadata_and_spec(old, new),
         validate,
         validate_status,
+        warnings,
         cells,
         ..Hooks::NONE
     },
@@ -90,8 +92,31 @@ fn validate(rule: &Value) -> Vec<FieldError> {
         &selector["device"],
         names::label,
     );
+    if let Some(all) = selector["all"].as_bool() {
+        for key in SELECTED_BY.iter().filter(|it| !selector[**it].is_null()) {
+            let why = "may not be set when all is set";
+            found.forbidden(format!("spec.deviceSelector.{key}"), why);
+        }
+        if !all {
+            found.invalid(
+                "spec.deviceSelector.all",
+                false,
+                "must not be equal to false",
+            );
+        }
+    }
     fields::taint(&rule["spec"]["taint"], "spec.taint", &mut found);
     found.0
+}
+
+fn warnings(_: Option<&Value>, rule: &Value) -> Vec<String> {
+    let selector = rule["spec"]["deviceSelector"].as_object();
+    let warning = "spec.deviceSelector: an empty selector matches every device from every driver in the cluster; set `all: true` to make this explicit and silence this warning";
+    Vec::from_iter(
+        selector
+            .filter(|it| it.is_empty())
+            .map(|_| warning.to_owned()),
+    )
 }
 
 fn validate_status(_: &Value, rule: &Value) -> Vec<FieldError> {
@@ -107,6 +132,25 @@ fn validate_status(_: &Value, rule: &Value) -> Vec<FieldError> {
 mod tests {
     use super::*;
     use crate::resources::sample::Sample;
+
+    #[test]
+    fn selecting_all_devices_is_explicit() {
+        let rule = Sample::new(&KIND, "{spec: {taint: {key: hot, effect: None}}}");
+        let selector = |fields: &str| format!("{{spec: {{deviceSelector: {{{fields}}}}}}}");
+        rule.check_creates(&[
+            (
+                &selector("all: false"),
+                &["spec.deviceSelector.all: equal to false"],
+            ),
+            (
+                &selector("all: true, pool: a"),
+                &["spec.deviceSelector.pool: may not be set"],
+            ),
+        ]);
+
+        let warnings = ["", "all: true"].map(|it| rule.with(&selector(it)).warnings().len());
+        assert_eq!(warnings, [1, 0]);
+    }
 
     #[test]
     fn a_rule_is_validated_and_a_new_effect_is_dated() {

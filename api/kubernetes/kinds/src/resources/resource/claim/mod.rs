@@ -10,7 +10,7 @@ use super::ROW;
 use crate::kind::{Column, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::metadata;
-use crate::resources::strategy::keep_status;
+use crate::resources::strategy::{keep_status, validate_fixed_spec};
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use types::error::FieldError;
@@ -46,7 +46,7 @@ pub static TEMPLATE_KIND: KindRow = KindRow {
     hooks: Hooks {
         default: |template| spec::default(&mut template["spec"]["spec"]),
         validate: validate_template,
-        validate_update,
+        validate_update: validate_fixed_spec,
         ..Hooks::NONE
     },
     ..ROW
@@ -111,6 +111,6 @@ fn validate_template(template: &Value) -> Vec<FieldError> {
 
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
-    found.immutable("spec", &old["spec"], &new["spec"]);
+    found.declared_immutable("spec", &old["spec"], &new["spec"]);
     found.0
 }

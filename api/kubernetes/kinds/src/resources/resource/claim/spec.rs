@@ -151,7 +151,12 @@ fn validate_request(request: &Value, path: &str, found: &mut Findings) {
             &["All", "ExactCount"],
         ),
     }
-    for (at, toleration) in indexed(&request["tolerations"], format!("{path}.tolerations")) {
+    validate_tolerations(request, path, found);
+}
+
+/// Of a request, or of the result that copies them.
+pub(super) fn validate_tolerations(holder: &Value, path: &str, found: &mut Findings) {
+    for (at, toleration) in indexed(&holder["tolerations"], format!("{path}.tolerations")) {
         found.format_unless_empty(
             format!("{at}.key"),
             &toleration["key"],

@@ -1,6 +1,6 @@
 //! The status of a ResourceClaim: its allocation, its consumers, and what drivers report about its devices.
 
-use super::spec::RequestNames;
+use super::spec::{RequestNames, validate_tolerations};
 use crate::kind::Context;
 use crate::resources::checks::Findings;
 use crate::resources::conditions;
@@ -90,7 +90,11 @@ pub(super) fn validate(old: &Value, claim: &Value) -> Vec<FieldError> {
         (true, false) => {
             validate_allocation(allocation, &RequestNames::of(&claim["spec"]), &mut found)
         }
-        (false, false) => found.immutable("status.allocation", &old["allocation"], allocation),
+        (false, false) if old["allocation"] != *allocation => {
+            let why = "field cannot be modified once set";
+            found.invalid("status.allocation", Value::Null, why);
+        }
+        (false, false) => {}
     }
     found.0
 }
@@ -104,6 +108,9 @@ fn validate_allocation(allocation: &Value, requests: &RequestNames, found: &mut 
         found.has_format(format!("{at}.device"), &result["device"], names::label);
         fields::binding_conditions(result, &at, found);
         found.format_if_set(format!("{at}.shareID"), &result["shareID"], normalized_uid);
+        validate_tolerations(result, &at, found);
+        let consumed = format!("{at}.consumedCapacity");
+        fields::capacities(&result["consumedCapacity"], &consumed, found);
     }
     // The class and the claim may each contribute their maximum.
     for (at, config) in bounded(devices, path, "config", 2 * fields::CONFIGS_MAX, found) {

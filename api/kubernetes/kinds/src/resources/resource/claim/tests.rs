@@ -61,10 +61,11 @@ fn a_claim_is_allocated_reserved_and_released() {
             &["status.devices[0]: must be an allocated device"],
         ),
         (
-            &allocation(&format!("request: other, {DEVICE}, shareID: a")),
+            &allocation(&format!("request: other, {DEVICE}, shareID: a, consumedCapacity: {{m: '-1'}}")),
             &[
                 "status.allocation.devices.results[0].request: name of a request",
                 "status.allocation.devices.results[0].shareID: RFC 4122",
+                "status.allocation.devices.results[0].consumedCapacity[m]: greater than or equal to 0",
             ],
         ),
     ]);
@@ -72,7 +73,7 @@ fn a_claim_is_allocated_reserved_and_released() {
     allocated.check_status_updates(&[
         (
             &allocation(&format!("request: nic, {DEVICE}")),
-            &["status.allocation: immutable"],
+            &["status.allocation: cannot be modified"],
         ),
         (
             &report("networkData: {ips: [10.0.0.1]}"),

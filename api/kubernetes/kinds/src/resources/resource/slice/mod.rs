@@ -1,6 +1,7 @@
 //! ResourceSlice: devices that a driver offers, and the nodes that can reach them.
 
 mod device;
+pub mod policy;
 #[cfg(test)]
 mod tests;
 
@@ -18,7 +19,7 @@ use types::json::{ensure_map, items, set_default, text};
 use types::names;
 
 const DEVICES_MAX: usize = 128;
-/// The limit if any device has taints or consumes counters.
+/// The limit if any device has taints or list attributes, or consumes counters.
 const LARGE_DEVICES_MAX: usize = 64;
 const COUNTER_SETS_MAX: usize = 8;
 const PER_DEVICE: &str = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec";
@@ -61,19 +62,19 @@ const COLUMNS: &[Column] = &[
         "Node",
         "string",
         0,
-        "NodeName identifies the node which provides the resources in this pool. A field selector can be used to list only ResourceSlice objects belonging to a certain node.\n\nThis field can be used to limit access from nodes to ResourceSlices with the same node name. It also indicates to autoscalers that adding new nodes of the same type as some old node might also make new resources available.\n\nExactly one of NodeName, NodeSelector, AllNodes, and PerDeviceNodeSelection must be set. This field is immutable.",
+        "nodeName identifies the node which provides the resources in this pool. A field selector can be used to list only ResourceSlice objects belonging to a certain node.\n\nThis field can be used to limit access from nodes to ResourceSlices with the same node name. It also indicates to autoscalers that adding new nodes of the same type as some old node might also make new resources available.\n\nExactly one of NodeName, NodeSelector, AllNodes, and PerDeviceNodeSelection must be set. This field is immutable.",
     ),
     column(
         "Driver",
         "string",
         0,
-        "Driver identifies the DRA driver providing the capacity information. A field selector can be used to list only ResourceSlice objects with a certain driver name.\n\nMust be a DNS subdomain and should end with a DNS domain owned by the vendor of the driver. It should use only lower case characters. This field is immutable.",
+        "driver identifies the DRA driver providing the capacity information. A field selector can be used to list only ResourceSlice objects with a certain driver name.\n\nMust be a DNS subdomain and should end with a DNS domain owned by the vendor of the driver. It should use only lower case characters. This field is immutable.",
     ),
     column(
         "Pool",
         "string",
         0,
-        "Name is used to identify the pool. For node-local devices, this is often the node name, but this is not required.\n\nIt must not be longer than 253 characters and must consist of one or more DNS sub-domains separated by slashes. This field is immutable.",
+        "name is used to identify the pool. For node-local devices, this is often the node name, but this is not required. A field selector can be used to list only ResourceSlice objects belonging to a certain pool.\n\nIt must not be longer than 253 characters and must consist of one or more DNS sub-domains separated by slashes. This field is immutable.",
     ),
     AGE,
 ];
@@ -89,19 +90,11 @@ fn cells(slice: &Value, now_ms: i64) -> Vec<Value> {
     ]
 }
 
-/// Dates new taints, and drops the fields whose feature gates are off by default.
+/// Dates new taints.
 fn prepare(slice: &mut Value, context: &Context) {
     for device in items_mut(slice, "/spec/devices") {
         for taint in items_mut(device, "/taints") {
             set_default(ensure_map(taint), "timeAdded", context.now.as_str());
-        }
-
-        if let Some(Value::Object(attributes)) = device.get_mut("attributes") {
-            for attribute in attributes.values_mut() {
-                ensure_map(attribute).retain(|key, _| {
-                    !matches!(key.as_str(), "bools" | "ints" | "strings" | "versions")
-                });
-            }
         }
     }
 }
@@ -140,14 +133,7 @@ fn validate(slice: &Value) -> Vec<FieldError> {
         ", but multiple fields are set",
         &mut found,
     );
-    let terms = &spec["nodeSelector"]["nodeSelectorTerms"];
-    if items(terms).len() > 1 {
-        found.invalid(
-            "spec.nodeSelector.nodeSelectorTerms",
-            terms.clone(),
-            "must have exactly one node selector term",
-        );
-    }
+    fields::single_term(spec, "spec", &mut found);
     if !spec["sharedCounters"].is_null() && !spec["devices"].is_null() {
         found.invalid(
             "spec",
@@ -155,8 +141,11 @@ fn validate(slice: &Value) -> Vec<FieldError> {
             "only one of `sharedCounters` or `devices` is allowed",
         );
     }
-    let is_large =
-        |device: &Value| !device["taints"].is_null() || !device["consumesCounters"].is_null();
+    let is_large = |device: &Value| {
+        !device["taints"].is_null()
+            || !device["consumesCounters"].is_null()
+            || device::has_list_attribute(device)
+    };
     let max = if items(&spec["devices"]).iter().any(is_large) {
         LARGE_DEVICES_MAX
     } else {
@@ -208,6 +197,7 @@ fn validate_nodes(object: &Value, path: &str, rule: &str, if_several: &str, foun
         match value {
             Value::Null => {}
             Value::Bool(false) => found.invalid(at, false, "must be either unset or set to true"),
+            _ if value == "" && path != "spec" => found.invalid(at, "", "must not be empty"),
             _ if value == "" => {
                 found.invalid(at, "", "must be either unset or set to a non-empty string")
             }

@@ -58,7 +58,10 @@ fn a_slice_is_validated() {
         ("{spec: {sharedCounters: [{name: a}]}}", &["spec.sharedCounters[0].counters: Required"]),
         (&device("nodeName: n1"), &["spec.devices[0]: can only be set if"]),
         (&device("attributes: {a.io/v: {version: 1.2.3}, count: {int: 1}}, consumesCounters: [{counterSet: a, counters: {b: {value: '1'}}}]"), &[]),
-        (&device("attributes: {1a: {ints: [1]}}"), &["spec.devices[0].attributes: C identifier", "spec.devices[0].attributes[1a]: exactly one value"]),
+        (&device("attributes: {1a: {ints: [1], int: 1}}"), &["spec.devices[0].attributes: C identifier", "spec.devices[0].attributes[1a]: exactly one value"]),
+        (&device("attributes: {a: {ints: [1, 2]}, b: {versions: [1.0.0]}}"), &[]),
+        (&device("attributes: {v: {versions: [1.0.0, '1.2']}}"), &["spec.devices[0].attributes[v].versions[1]: semver"]),
+        (&device(&format!("attributes: {{a: {{ints: {:?}}}}}", [1; 49])), &["spec.devices[0]: attribute values must not exceed 48"]),
         (&device("attributes: {v: {version: '1.2'}}"), &["spec.devices[0].attributes[v].version: semver"]),
         (&device("bindingConditions: [a]"), &["spec.devices[0].bindingFailureConditions: are required"]),
         (&device("bindingConditions: [a], bindingFailureConditions: [a]"), &["spec.devices[0].bindingFailureConditions[0]: overlap"]),
@@ -80,6 +83,7 @@ fn request_policies_are_validated() {
             "default: '4', validRange: {min: '2', max: '8', step: '2'}",
             "",
         ),
+        ("default: 2500m, validRange: {min: '1', step: 1500m}", ""),
         ("validValues: ['1']", "default: Required"),
         (
             "default: '3', validValues: ['1', '2']",
@@ -91,7 +95,7 @@ fn request_policies_are_validated() {
         ),
         (
             "default: '1', validRange: {min: '2'}",
-            "validRange.min: default is less than min",
+            "validRange.default: default is less than min",
         ),
         (
             "default: '2', validRange: {min: '2', max: '11'}",
