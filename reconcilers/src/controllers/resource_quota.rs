@@ -100,6 +100,7 @@ fn may_change_usage(delta: &Delta) -> bool {
         Some((was, is)) => {
             was.finished() != is.finished()
                 || before.object.stamps.deletion != after.object.stamps.deletion
+                || was.extended_claim != is.extended_claim
                 || after.meta.generation > 1
         }
         None => quota::varies(resource),
@@ -126,14 +127,12 @@ fn presumed_gone_at(world: &World, cached: &CachedObject, now: Time) -> Option<T
 }
 
 fn usage(world: &World, cached: &CachedObject) -> Usage {
-    Usage::of(
-        &cached.object.key.resource,
-        &cached.object.bytes,
-        &|class| {
-            let class = world.get(&Key::new(quota::DEVICE_CLASSES, "", class))?;
-            quota::extended_name_of(&class.object.to_value())
-        },
-    )
+    let key = &cached.object.key;
+    let get = |resource: &str, namespace: &str, name: &str| {
+        let related = world.get(&Key::new(resource, namespace, name))?;
+        Some(related.object.to_value())
+    };
+    Usage::of(&key.resource, &cached.object.bytes, &get)
 }
 
 /// Objects that are older than a quota, or were restored, can use more than it allows.

@@ -129,6 +129,19 @@ impl Quantity {
         round_away(self.nanos, MILLI_NANOS)
     }
 
+    /// The exact value in billionths.
+    pub fn nanos(&self) -> i128 {
+        self.nanos
+    }
+
+    /// The smallest value not below this one that is a whole number of steps from `start`, printed as `step` is. None if the step is not
+    /// positive, or the result is out of range.
+    pub fn next_step(&self, start: &Self, step: &Self) -> Option<Self> {
+        let step_nanos = Some(step.nanos).filter(|it| *it > 0)?;
+        let missing = start.nanos.checked_sub(self.nanos)?.rem_euclid(step_nanos);
+        Some(step.combined(step, self.nanos.checked_add(missing)?))
+    }
+
     pub fn add(&self, other: &Self) -> Self {
         self.combined(other, self.nanos.saturating_add(other.nanos))
     }

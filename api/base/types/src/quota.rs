@@ -9,7 +9,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-pub use devices::{DEVICE_CLASSES, extended_name_of};
+pub use devices::DEVICE_CLASSES;
 pub use pod::PodResources;
 
 use crate::Text;
@@ -31,8 +31,8 @@ pub const RESOURCE_CLAIMS: &str = "resource.k8s.io/resourceclaims";
 /// Resources whose count may also be named without `count/`.
 const COUNTED_BY_NAME: [&str; 4] = ["configmaps", "replicationcontrollers", QUOTAS, "secrets"];
 
-/// The extended resource that a DeviceClass provides, by the class's name.
-pub type ExtendedNames<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// Reads another object on which a usage depends, by resource, namespace and name.
+pub type Related<'a> = &'a dyn Fn(&str, &str, &str) -> Option<Value>;
 
 /// A ResourceQuota's limits, scopes and recorded usage.
 #[derive(Clone, Debug, PartialEq)]
@@ -149,13 +149,13 @@ impl Quota {
 
 impl Usage {
     /// An object that cannot be decoded is only counted.
-    pub fn of(resource: &str, json: &[u8], extended_names: ExtendedNames) -> Self {
+    pub fn of(resource: &str, json: &[u8], related: Related) -> Self {
         let parts = || serde_json::from_slice::<Parts>(json).unwrap_or_default();
         let mut usage = match resource {
             PODS => PodResources::decode(json).unwrap_or_default().usage(),
             SERVICES => service::usage(&parts()),
             VOLUME_CLAIMS => storage::usage(&parts()),
-            RESOURCE_CLAIMS => devices::usage(&parts(), extended_names),
+            RESOURCE_CLAIMS => devices::usage(&parts(), related),
             _ => Self::default(),
         };
         if COUNTED_BY_NAME.contains(&resource) {
@@ -185,15 +185,18 @@ impl Usage {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Parts {
-    metadata: Annotated,
+    metadata: Metadata,
     spec: Value,
     status: Value,
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
-struct Annotated {
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    name: Value,
+    namespace: Value,
     annotations: Value,
+    owner_references: Value,
 }
 
 /// Whether quotas can limit a resource. Events are exempt, so that a refusal can always be reported.

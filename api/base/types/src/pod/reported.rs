@@ -2,10 +2,17 @@
 
 use serde_json::{Map, Value};
 
+/// The fields of a pod's status that the scheduler and the controllers write, and that an agent's report leaves as they are.
+pub const FOREIGN_STATUS_FIELDS: [&str; 3] = [
+    "nominatedNodeName",
+    "resourceClaimStatuses",
+    "extendedResourceClaimStatus",
+];
+
 /// The agent's status, with what others write in it carried over: conditions it does not name, the QoS class, nominations.
 pub fn merged_status(before: &Value, said: &Value) -> Value {
     let mut status = said.as_object().cloned().unwrap_or_else(Map::new);
-    for field in ["nominatedNodeName", "resourceClaimStatuses"] {
+    for field in FOREIGN_STATUS_FIELDS {
         if let (None, Some(value)) = (status.get(field), before.get(field)) {
             status.insert(field.to_owned(), value.clone());
         }

@@ -1,6 +1,6 @@
 //! The fields of a pod's status that controllers read.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::Text;
 
@@ -8,6 +8,7 @@ use crate::Text;
 #[serde(default, rename_all = "camelCase")]
 pub struct PodStatus {
     pub resource_claim_statuses: Vec<super::PodResourceClaim>,
+    pub extended_resource_claim_status: Option<Box<ExtendedClaimStatus>>,
     pub phase: PodPhase,
     pub qos_class: Text,
     pub nominated_node_name: Text,
@@ -25,6 +26,35 @@ impl PodStatus {
             .iter()
             .find(|condition| condition.name == name)
     }
+
+    /// Whether the pod gets this extended resource through a ResourceClaim, and not from the node.
+    pub fn is_served_by_claim(&self, resource: &str) -> bool {
+        let claim = self.extended_resource_claim_status.iter();
+        let mut mappings = claim.flat_map(|it| &it.request_mappings);
+        mappings.any(|it| it.resource_name == resource)
+    }
+}
+
+/// The ResourceClaim that the scheduler has made for a pod's extended resources (KEP-5004).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ExtendedClaimStatus {
+    pub resource_claim_name: Text,
+    pub request_mappings: Vec<RequestMapping>,
+}
+
+impl ExtendedClaimStatus {
+    /// On the claim, with the value `true`.
+    pub const ANNOTATION: &str = "resource.kubernetes.io/extended-resource-claim";
+}
+
+/// A container gets the devices of this request for one of its extended resources.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RequestMapping {
+    pub container_name: Text,
+    pub resource_name: Text,
+    pub request_name: Text,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]

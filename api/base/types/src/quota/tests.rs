@@ -4,8 +4,17 @@ use super::*;
 use serde_json::json;
 
 fn usage(resource: &str, object: &Value) -> Usage {
-    let extended = |class: &str| (class == "gpu").then(|| "example.com/gpu".to_owned());
-    Usage::of(resource, object.to_string().as_bytes(), &extended)
+    let container = json!({"resources": {"requests": {"example.com/gpu": "2"}}});
+    let related = |_: &str, _: &str, name: &str| match name {
+        "gpu" => Some(json!({"spec": {"extendedResourceName": "example.com/gpu"}})),
+        "train" => Some(json!({
+            "metadata": {"uid": "1"},
+            "spec": {"containers": [container]},
+            "status": {"extendedResourceClaimStatus": {"resourceClaimName": "made"}},
+        })),
+        _ => None,
+    };
+    Usage::of(resource, object.to_string().as_bytes(), &related)
 }
 
 fn quota(spec: &Value) -> Quota {
@@ -127,6 +136,23 @@ fn other_kinds_use_counts_ports_bytes_and_devices() {
     }
     let uncounted = quota(&json!({"hard": {"count/events": "1", "example.com/gpu": "1"}}));
     assert!(uncounted.resources().is_empty());
+}
+
+#[test]
+fn only_the_claim_that_a_pod_names_shares_its_extended_resources() {
+    // The claim's name, its owner's uid, and what it adds to the pod's own two.
+    for (name, uid, added) in [("made", "1", "0"), ("forged", "1", "2"), ("made", "2", "2")] {
+        let claim = json!({
+            "metadata": {
+                "name": name,
+                "annotations": {"resource.kubernetes.io/extended-resource-claim": "true"},
+                "ownerReferences": [{"name": "train", "uid": uid, "controller": true}],
+            },
+            "spec": {"devices": {"requests": [{"exactly": {"deviceClassName": "gpu", "count": 2}}]}},
+        });
+        let expected = json!({"requests.example.com/gpu": added, "gpu.deviceclass.resource.k8s.io/devices": "2"});
+        check(RESOURCE_CLAIMS, &claim, &expected);
+    }
 }
 
 #[test]

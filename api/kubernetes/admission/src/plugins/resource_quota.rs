@@ -161,8 +161,8 @@ fn count(quota: &Quota, namespace: &str, cluster: &Overlay) -> ResourceList {
 }
 
 fn usage(resource: &str, json: &[u8], cluster: &Overlay) -> Usage {
-    Usage::of(resource, json, &|class| {
-        let class = cluster.get(&Key::new(quota::DEVICE_CLASSES, "", class))?;
-        quota::extended_name_of(&class.to_value())
+    Usage::of(resource, json, &|resource, namespace, name| {
+        let related = cluster.get(&Key::new(resource, namespace, name))?;
+        Some(related.to_value())
     })
 }
