@@ -4,6 +4,7 @@ use eventstore::Text;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use types::pod::NodeTerm;
+use types::resources::ResourceList;
 use types::toleration::Toleration;
 
 use crate::world::{CachedObject, term_holds};
@@ -51,7 +52,13 @@ pub struct Alternative {
     pub count: usize,
     pub admin_access: bool,
     pub tolerations: Vec<Value>,
-    pub capacity: Value,
+    pub capacity: Option<CapacityRequests>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct CapacityRequests {
+    pub requests: ResourceList,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -60,6 +67,7 @@ pub struct Constraint {
     /// Empty for all.
     pub requests: Vec<Text>,
     pub match_attribute: Option<Text>,
+    pub distinct_attribute: Option<Text>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -67,6 +75,28 @@ pub struct Constraint {
 pub struct Status {
     pub allocation: Option<Allocation>,
     pub reserved_for: Vec<Value>,
+    pub devices: Vec<DeviceStatus>,
+}
+
+/// What a driver reports about an allocated device, or about one share of it.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct DeviceStatus {
+    driver: Text,
+    pool: Text,
+    device: Text,
+    #[serde(rename = "shareID")]
+    share_id: Option<Text>,
+    pub conditions: Vec<DeviceCondition>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct DeviceCondition {
+    #[serde(rename = "type")]
+    pub name: Text,
+    pub status: Text,
+    pub message: Text,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -74,6 +104,7 @@ pub struct Status {
 pub struct Allocation {
     pub devices: Results,
     pub node_selector: Option<NodeSelector>,
+    pub allocation_timestamp: Option<Text>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -90,6 +121,11 @@ pub struct Allocated {
     pub device: Text,
     pub admin_access: bool,
     pub tolerations: Vec<Toleration>,
+    #[serde(rename = "shareID")]
+    pub share_id: Option<Text>,
+    pub consumed_capacity: ResourceList,
+    pub binding_conditions: Vec<Text>,
+    pub binding_failure_conditions: Vec<Text>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -137,6 +173,15 @@ pub fn consumer(pod: &CachedObject) -> Value {
 impl Allocated {
     pub fn id(&self) -> Text {
         super::device_id(&self.driver, &self.pool, &self.device)
+    }
+}
+
+impl DeviceStatus {
+    pub fn is_about(&self, result: &Allocated) -> bool {
+        self.driver == result.driver
+            && self.pool == result.pool
+            && self.device == result.device
+            && self.share_id == result.share_id
     }
 }
 

@@ -2,9 +2,14 @@
 //! for an allocation.
 
 pub mod allocation;
+pub mod binding;
+pub mod choice;
 pub mod claim;
+mod device;
+pub mod extended;
 pub mod inventory;
 pub mod search;
+mod supply;
 pub mod taint_rule;
 
 use std::sync::Arc;
@@ -12,6 +17,7 @@ use std::sync::Arc;
 use eventstore::{Key, Text};
 use types::pod::PodResourceClaim;
 
+use crate::controllers::generated_name;
 use crate::world::{CachedObject, Index, World, resource};
 use claim::Claim;
 
@@ -20,15 +26,17 @@ pub const CLASSES: &str = "resource.k8s.io/deviceclasses";
 pub const SLICES: &str = crate::world::DeviceSlice::RESOURCE;
 pub const TEMPLATES: &str = "resource.k8s.io/resourceclaimtemplates";
 
+/// With its suffix, a generated name fits a label.
+const MAX_PREFIX_BYTES: usize = 57;
+
 /// By the keys of their claims and templates.
 pub const USERS: Index = Index {
     resource: resource::PODS,
     name: "by-resource-claim",
     keys: |pod| {
-        let keys = entries(pod)
-            .iter()
-            .flat_map(|it| [claim_key(pod, it), template_key(pod, it)]);
-        keys.flatten().map(|it| it.to_string().into()).collect()
+        let templates = entries(pod).iter().filter_map(|it| template_key(pod, it));
+        let keys = claim_keys(pod).chain(templates);
+        keys.map(|it| it.to_string().into()).collect()
     },
 };
 
@@ -52,7 +60,7 @@ pub const HOLDERS: Index = Index {
     },
 };
 
-/// By the extended resources that Kubernetes would serve from them (KEP-5004).
+/// By the extended resources that they provide (KEP-5004).
 pub const EXTENDED: Index = Index {
     resource: CLASSES,
     name: "by-extended-resource",
@@ -70,6 +78,12 @@ pub const EXTENDED: Index = Index {
     },
 };
 
+/// Whether partitions, shares, binding conditions and extended resources are allocated. Until the log's level allows that, every
+/// decision is the one of release 0.6, so that an upgrade can be rolled back and that release's rounds can be replayed.
+pub fn has_all_features(world: &World) -> bool {
+    world.level >= eventstore::VERSION_KUBERNETES_1_38
+}
+
 pub fn device_id(driver: &str, pool: &str, device: &str) -> Text {
     format!("{driver}/{pool}/{device}").into()
 }
@@ -85,6 +99,37 @@ pub fn claim_key(pod: &CachedObject, entry: &PodResourceClaim) -> Option<Key> {
         pod.object.key.namespace.clone(),
         entry.resource_claim_name.clone()?,
     ))
+}
+
+/// The claims that the pod's spec and status name, including the one for its extended resources.
+pub fn claim_keys(pod: &CachedObject) -> impl Iterator<Item = Key> {
+    let extended = pod.pod().and_then(|it| it.extended_claim.as_ref());
+    let extended = extended.map(|it| {
+        let namespace = pod.object.key.namespace.clone();
+        Key::new(CLAIMS, namespace, it.resource_claim_name.clone())
+    });
+    let declared = entries(pod).iter().filter_map(|it| claim_key(pod, it));
+    declared.chain(extended)
+}
+
+/// An unused key for a claim that is made for the pod. `entry` is the middle of its name.
+pub fn free_claim_key(world: &World, pod: &CachedObject, entry: &str) -> Key {
+    let prefix = format!("{}-{entry}", pod.object.key.name);
+    let prefix = prefix[..prefix.floor_char_boundary(MAX_PREFIX_BYTES)].trim_end_matches('.');
+    let mut keys = (0u64..).map(|attempt| {
+        let suffix = generated_name::suffix(&[
+            pod.object.uid().as_bytes(),
+            entry.as_bytes(),
+            &attempt.to_le_bytes(),
+        ]);
+        Key::new(
+            CLAIMS,
+            pod.object.key.namespace.clone(),
+            format!("{prefix}-{suffix}"),
+        )
+    });
+    keys.find(|it| world.get(it).is_none())
+        .expect("the attempts do not end")
 }
 
 pub fn template_key(pod: &CachedObject, entry: &PodResourceClaim) -> Option<Key> {

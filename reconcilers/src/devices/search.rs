@@ -1,19 +1,18 @@
 //! Chooses devices on one node for all unallocated claims of a pod: a depth-first search over requests, their alternatives, and sets of
 //! devices. It is bounded by steps and not by time, so that a replay gives the same result.
 
+mod look_ahead;
+
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
-use cel::Budget;
-use eventstore::{Key, Text};
-use serde::Deserialize;
-use serde_json::Value;
-use types::json::{items, text};
-use types::toleration::Toleration;
+use eventstore::Text;
 
-use super::CLASSES;
-use super::claim::{Alternative, Class, Wanted};
-use super::inventory::{Device, Inventory, Matches};
-use crate::world::{CachedObject, World};
+use super::choice::{Choice, Rule};
+use super::extended;
+use super::inventory::Inventory;
+use super::supply::{Draw, Shortage};
+use crate::world::CachedObject;
 
 /// Devices tried for one pod on one node.
 const MAX_STEPS: usize = 10_000;
@@ -23,111 +22,14 @@ const MAX_RESULTS: usize = 32;
 pub const MAX_REQUESTS: usize = 64;
 const MAX_DEVICES: usize = 256;
 
-pub type Reason = Cow<'static, str>;
+const NO_ALLOCATION: &str = "cannot allocate all claims";
 
-/// One way to satisfy a request.
-#[derive(Clone, Debug)]
-pub struct Choice {
-    /// The number of its claim among the pod's.
-    pub claim: usize,
-    /// Its position in `firstAvailable`.
-    pub rank: usize,
-    /// `REQUEST` or `REQUEST/SUBREQUEST`.
-    pub name: String,
-    pub asked: Alternative,
-    pub class_config: Vec<Value>,
-    matches: Matches,
-    tolerations: Vec<Toleration>,
-    /// The number of each constraint that applies, with its attribute.
-    constraints: Vec<(usize, Text)>,
-}
+pub type Reason = Cow<'static, str>;
 
 #[derive(Clone, Copy)]
 pub struct Pick<'a> {
     pub choice: &'a Choice,
     pub device: usize,
-}
-
-/// Whether a name in a constraint or a configuration means the choice of this name.
-pub fn refers_to(reference: &str, choice: &str) -> bool {
-    reference == choice || choice.split('/').next() == Some(reference)
-}
-
-/// The choices for each request of a claim.
-pub fn choices(
-    world: &World,
-    inventory: &mut Inventory,
-    (claim, wanted): (usize, &Wanted),
-    budget: &mut Budget,
-) -> Result<Vec<Vec<Choice>>, String> {
-    let attributes = Option::<Vec<_>>::from_iter(
-        wanted
-            .constraints
-            .iter()
-            .map(|it| it.match_attribute.clone()),
-    );
-    let attributes = attributes.ok_or("constraints other than matchAttribute are not supported")?;
-    let mut choice = |request: &str, rank, asked: &Alternative| {
-        let (name, class) = (
-            format!("{request}/{}", asked.name)
-                .trim_end_matches('/')
-                .to_owned(),
-            &asked.device_class_name,
-        );
-        if !asked.capacity.is_null() {
-            return Err(format!(
-                "request {name}: requests for capacity are not supported"
-            ));
-        }
-        let class = world
-            .get(&Key::new(CLASSES, "", class.clone()))
-            .ok_or_else(|| format!("request {name}: device class {class} does not exist"))?;
-        let class = class
-            .decode::<Class>(|json| serde_json::from_slice(json))?
-            .spec;
-        let expressions = class
-            .selectors
-            .iter()
-            .chain(&asked.selectors)
-            .map(|it| text(&it["cel"]["expression"]).to_owned());
-        let applies = |requests: &[Text]| {
-            requests.is_empty() || requests.iter().any(|it| refers_to(it, &name))
-        };
-        Ok(Choice {
-            claim,
-            rank,
-            matches: inventory
-                .matching(expressions.collect(), budget)
-                .map_err(|why| format!("request {name}: {why}"))?,
-            tolerations: asked
-                .tolerations
-                .iter()
-                .flat_map(Toleration::deserialize)
-                .collect(),
-            constraints: attributes
-                .iter()
-                .cloned()
-                .enumerate()
-                .filter(|(number, _)| applies(&wanted.constraints[*number].requests))
-                .collect(),
-            name,
-            asked: asked.clone(),
-            class_config: class.config,
-        })
-    };
-    wanted
-        .requests
-        .iter()
-        .map(|request| {
-            request
-                .exactly
-                .iter()
-                .chain(&request.first_available)
-                .enumerate()
-                .map(|(rank, it)| choice(&request.name, rank, it))
-                .collect()
-        })
-        .collect()
 }
 
 pub fn on_node<'a>(
@@ -137,21 +39,19 @@ pub fn on_node<'a>(
 ) -> Result<Vec<Pick<'a>>, Reason> {
     let mut search = Search::new(inventory, node);
     if search.satisfy(requests)? {
-        Ok(search.picks)
-    } else {
-        Err(search
-            .obstacle
-            .unwrap_or("cannot allocate all claims")
-            .into())
+        return Ok(search.picks);
     }
+
+    Err(match (search.obstacle, search.shortage) {
+        (Some(obstacle), _) => obstacle.into(),
+        (None, Some(shortage)) => format!("{NO_ALLOCATION} ({shortage})").into(),
+        (None, None) => NO_ALLOCATION.into(),
+    })
 }
 
 /// Whether a selector fails for any device of the cluster.
 pub fn has_selector_errors(requests: &[Vec<Choice>]) -> bool {
-    requests
-        .iter()
-        .flatten()
-        .any(|it| it.matches.iter().any(Result::is_err))
+    requests.iter().flatten().any(|it| it.matches.has_errors)
 }
 
 /// Whether the search on this node ends at a device for which a selector fails.
@@ -164,24 +64,45 @@ pub fn meets_selector_error(
     search.satisfy(requests).is_err() && search.met_selector_error
 }
 
-struct Search<'a> {
-    devices: &'a [Device],
+struct Search<'a, 'n> {
+    inventory: &'a Inventory,
+    node: &'n CachedObject,
     reachable: Vec<usize>,
     picks: Vec<Pick<'a>>,
+    /// What the picks take, by supply.
+    drawn: BTreeMap<usize, i128>,
     steps: usize,
+    has_backtracked: bool,
     /// Of a device that would have matched.
     obstacle: Option<&'static str>,
+    /// The first that left a request without enough devices.
+    shortage: Option<Shortage<'a>>,
     met_selector_error: bool,
 }
 
-impl<'a> Search<'a> {
-    fn new(inventory: &'a Inventory, node: &CachedObject) -> Self {
+/// The devices of the node that one choice could have, whatever the picks are.
+struct Candidates<'a> {
+    free: Vec<usize>,
+    /// How many it needs.
+    count: usize,
+    /// Of the selectors, for the device after the last of `free`.
+    error: Option<&'a Text>,
+    /// A capacity that a selected device is too small in.
+    lacking: Option<Shortage<'a>>,
+}
+
+impl<'a, 'n> Search<'a, 'n> {
+    fn new(inventory: &'a Inventory, node: &'n CachedObject) -> Self {
         Self {
-            devices: &inventory.devices,
+            inventory,
+            node,
             reachable: inventory.reachable(node),
             picks: Vec::new(),
+            drawn: BTreeMap::new(),
             steps: 0,
+            has_backtracked: false,
             obstacle: None,
+            shortage: None,
             met_selector_error: false,
         }
     }
@@ -191,54 +112,91 @@ impl<'a> Search<'a> {
         let Some((choices, rest)) = requests.split_first() else {
             return Ok(true);
         };
+        if self.is_served_by_node(choices) {
+            return self.satisfy(rest);
+        }
+
         for choice in choices {
-            let wants_all = choice.asked.allocation_mode == "All";
-            let (mut free, mut matching, mut error) = (Vec::new(), 0, None);
-            for number in &self.reachable {
-                let device = &self.devices[*number];
-                match &choice.matches[*number] {
-                    Ok(true) => {
-                        matching += 1;
-                        self.obstacle = self.obstacle.or(device.obstacle);
-                        free.extend(choice.may_have(device).then_some(*number));
-                    }
-                    Err(why) if wants_all || !device.is_taken || choice.asked.admin_access => {
-                        error = Some(why);
-                        break;
-                    }
-                    Ok(false) | Err(_) => {}
-                }
-            }
-            if wants_all && error.is_some() {
-                free.clear();
-            }
-            self.steps += self.reachable.len() / MAX_RESULTS;
-            let count = if wants_all {
-                matching
-            } else {
-                choice.asked.count
-            }
-            .max(1);
-            if count <= free.len()
-                && (count
-                    + self
-                        .picks
-                        .iter()
-                        .filter(|it| it.choice.claim == choice.claim)
-                        .count()
-                    > MAX_RESULTS
-                    || count + self.picks.len() > MAX_DEVICES)
-            {
+            let found = self.candidates(choice);
+            if found.count > found.free.len() {
+                let shortage = self.shortage.or(found.lacking);
+                self.shortage = shortage.or_else(|| self.spent_counter(choice));
+            } else if self.exceeds_limits(choice, found.count) {
                 self.obstacle = Some("a claim can have 32 devices, and a pod 256 new ones");
-            } else if self.pick(choice, &free, count, rest)? {
+            } else if self.pick(choice, &found.free, found.count, rest)? {
                 return Ok(true);
             }
-            if let Some(why) = error {
+
+            if let Some(why) = found.error {
                 self.met_selector_error = true;
                 return Err(format!("request {}: CEL runtime error: {why}", choice.name).into());
             }
         }
         Ok(false)
+    }
+
+    fn is_served_by_node(&self, choices: &[Choice]) -> bool {
+        let resource = choices.first().and_then(|it| it.resource.as_ref());
+        resource.is_some_and(|it| extended::is_on_node(it, self.node))
+    }
+
+    fn candidates(&mut self, choice: &'a Choice) -> Candidates<'a> {
+        let (devices, asked) = (&self.inventory.devices, &choice.asked);
+        let wants_all = asked.allocation_mode == "All";
+        let (mut free, mut matching) = (Vec::new(), 0);
+        let (mut error, mut lacking) = (None, None);
+        for number in &self.reachable {
+            let device = &devices[*number];
+            match &choice.matches.by_device[*number] {
+                Ok(true)
+                    if (asked.capacity.is_some() || device.is_shared())
+                        && let Some(name) = device.lacking_capacity(asked) =>
+                {
+                    lacking = lacking.or(Some(Shortage::Capacity(name)));
+                }
+                Ok(true) => {
+                    matching += 1;
+                    self.obstacle = self.obstacle.or(device.obstacle);
+                    free.extend(choice.may_have(device).then_some(*number));
+                }
+                Err(why) if wants_all || !device.is_taken || asked.admin_access => {
+                    error = Some(why);
+                    break;
+                }
+                Ok(false) | Err(_) => {}
+            }
+        }
+        self.steps += self.reachable.len() / MAX_RESULTS;
+
+        if wants_all && error.is_some() {
+            free.clear();
+        }
+        let count = if wants_all { matching } else { asked.count };
+        Candidates {
+            free,
+            count: count.max(1),
+            error,
+            lacking,
+        }
+    }
+
+    /// A counter that has too little left for another partition like those that the choice selects and other claims have.
+    fn spent_counter(&self, choice: &Choice) -> Option<Shortage<'a>> {
+        if self.inventory.supplies.is_empty() {
+            return None;
+        }
+
+        let selected =
+            (self.reachable.iter()).filter(|it| choice.matches.by_device[**it] == Ok(true));
+        selected
+            .map(|it| &self.inventory.devices[*it])
+            .filter(|it| it.is_taken)
+            .find_map(|it| self.first_shortage(it.counters.iter().copied()))
+    }
+
+    fn exceeds_limits(&self, choice: &Choice, count: usize) -> bool {
+        let of_claim = (self.picks.iter()).filter(|it| it.choice.claim == choice.claim);
+        count + of_claim.count() > MAX_RESULTS || count + self.picks.len() > MAX_DEVICES
     }
 
     /// Adds `count` of the `free` devices, and then the other requests.
@@ -252,56 +210,120 @@ impl<'a> Search<'a> {
         if count == 0 {
             return self.satisfy(rest);
         }
-        for (position, device) in free
-            .iter()
-            .copied()
-            .enumerate()
-            .take((free.len() + 1).saturating_sub(count))
-        {
+
+        let (mut shortage, mut any_fits) = (None, false);
+        for position in 0..(free.len() + 1).saturating_sub(count) {
             self.steps += 1;
             if self.steps > MAX_STEPS {
                 return Err("the search for devices reached its limit".into());
             }
-            if self.fits(choice, device) {
-                self.picks.push(Pick { choice, device });
-                if self.pick(choice, &free[position + 1..], count - 1, rest)? {
-                    return Ok(true);
-                }
-                self.picks.pop();
+
+            let device = free[position];
+            let pick = Pick { choice, device };
+            if let Some(found) = self.shortage_for(pick) {
+                shortage = shortage.or(Some(found));
+                continue;
             }
+            if !self.suits_picks(pick) {
+                continue;
+            }
+            any_fits = true;
+            if self.is_hopeless(choice, &free[position..], count, rest) {
+                break;
+            }
+
+            self.draw(pick, 1);
+            self.picks.push(pick);
+            if self.pick(choice, &free[position + 1..], count - 1, rest)? {
+                return Ok(true);
+            }
+            self.picks.pop();
+            self.draw(pick, -1);
+            self.has_backtracked = true;
+        }
+
+        if !any_fits {
+            self.shortage = self.shortage.or(shortage);
         }
         Ok(false)
     }
 
-    fn fits(&self, choice: &Choice, device: usize) -> bool {
+    /// Whether the device is still to be had beside the picks, and the claim's constraints hold with it.
+    fn suits_picks(&self, Pick { choice, device }: Pick<'a>) -> bool {
         let may_share = |other: &Choice| {
-            other.claim != choice.claim && (other.asked.admin_access || choice.asked.admin_access)
+            self.inventory.devices[device].is_shared()
+                || other.claim != choice.claim
+                    && (other.asked.admin_access || choice.asked.admin_access)
         };
-        self.picks
-            .iter()
-            .all(|it| it.device != device || may_share(it.choice))
-            && choice.constraints.iter().all(|constraint| {
-                let value = |device: usize| self.devices[device].attribute(&constraint.1);
-                let first = self.picks.iter().find(|it| {
-                    it.choice.claim == choice.claim && it.choice.constraints.contains(constraint)
-                });
-                value(device).is_some() && first.is_none_or(|it| value(it.device) == value(device))
-            })
+        let mut picks = self.picks.iter();
+        picks.all(|it| it.device != device || may_share(it.choice))
+            && (choice.rules.iter()).all(|rule| self.obeys(choice.claim, rule, device))
     }
-}
 
-impl Choice {
-    fn may_have(&self, device: &Device) -> bool {
-        let is_tolerated = |taint: &Value| {
-            let [key, value, effect] = ["key", "value", "effect"].map(|it| text(&taint[it]));
-            !matches!(effect, "NoSchedule" | "NoExecute")
-                || self
-                    .tolerations
-                    .iter()
-                    .any(|it| it.tolerates(key, value, effect))
+    fn obeys(&self, claim: usize, rule: &Rule, device: usize) -> bool {
+        let attribute = |device: usize| self.inventory.devices[device].attribute(&rule.attribute);
+        let Some(own) = attribute(device) else {
+            return false;
         };
-        device.obstacle.is_none()
-            && (!device.is_taken || self.asked.admin_access)
-            && (!device.has_taints || items(&device.json["taints"]).iter().all(is_tolerated))
+
+        let is_bound = |choice: &Choice| {
+            choice.claim == claim && choice.rules.iter().any(|it| it.number == rule.number)
+        };
+        let others = || {
+            let picks = self.picks.iter().filter(|it| is_bound(it.choice));
+            picks.filter_map(|it| attribute(it.device))
+        };
+        let mut values = own.values.iter();
+        if rule.is_distinct {
+            !values.any(|value| others().any(|it| it.has(own, value)))
+        } else {
+            values.any(|value| others().all(|it| it.has(own, value)))
+        }
+    }
+
+    /// The counters that a further pick consumes. A shared device consumes its own only with its first share.
+    fn counters_for(&self, Pick { choice, device }: Pick<'a>) -> &'a [Draw] {
+        let published = &self.inventory.devices[device];
+        let has_share = |it: &Pick| it.device == device && !it.choice.asked.admin_access;
+        let is_consumed =
+            published.is_shared() && (published.is_held() || self.picks.iter().any(has_share));
+        if choice.asked.admin_access || is_consumed {
+            &[]
+        } else {
+            &published.counters
+        }
+    }
+
+    fn draws_for(&self, pick: Pick<'a>) -> impl Iterator<Item = Draw> + use<'a> {
+        let share = self.inventory.devices[pick.device].share_draws(&pick.choice.asked);
+        self.counters_for(pick).iter().copied().chain(share)
+    }
+
+    fn shortage_for(&self, pick: Pick<'a>) -> Option<Shortage<'a>> {
+        if self.inventory.supplies.is_empty() {
+            return None;
+        }
+        self.first_shortage(self.draws_for(pick))
+    }
+
+    fn first_shortage(&self, mut draws: impl Iterator<Item = Draw>) -> Option<Shortage<'a>> {
+        let draw = draws.find(|it| it.amount > self.left(it.supply))?;
+        Some(self.inventory.supplies.get(draw.supply).shortage())
+    }
+
+    fn left(&self, supply: usize) -> i128 {
+        let drawn = self.drawn.get(&supply).copied().unwrap_or(0);
+        let left = self.inventory.supplies.get(supply).left;
+        left.saturating_sub(drawn)
+    }
+
+    /// Takes what a pick needs with the sign 1, and gives it back with -1. The pick itself must not be among `picks`.
+    fn draw(&mut self, pick: Pick<'a>, sign: i128) {
+        if self.inventory.supplies.is_empty() {
+            return;
+        }
+        for draw in self.draws_for(pick) {
+            *self.drawn.entry(draw.supply).or_default() += draw.amount * sign;
+        }
     }
 }

@@ -19,6 +19,12 @@ pub enum Waiting {
     Gated { gates: Vec<String> },
     /// The pod has a node, and is bound to it when these claims have their volumes.
     Provisioning { node: String, claims: Vec<String> },
+    /// The pod has a node and its devices, and is bound when the driver reports these conditions of a device.
+    DeviceBinding {
+        node: String,
+        device: String,
+        conditions: Vec<String>,
+    },
     /// Pods that are not yet there or not yet available.
     Pods { wanted: i64, available: i64 },
     /// The workload has as many unscheduled pods as it may have.
@@ -124,6 +130,7 @@ impl Waiting {
             Self::PodGroup { .. } => "PodGroup",
             Self::Gated { .. } => "Gated",
             Self::Provisioning { .. } => "Provisioning",
+            Self::DeviceBinding { .. } => "DeviceBinding",
             Self::Pods { .. } => "Pods",
             Self::Unscheduled { .. } => "Unscheduled",
             Self::Pod { .. } => "Pod",
@@ -199,6 +206,15 @@ impl fmt::Display for Waiting {
                     "waiting for volumes to be provisioned on {node}: {claims}"
                 )
             }
+            Self::DeviceBinding {
+                node,
+                device,
+                conditions,
+            } => write!(
+                f,
+                "waiting on {node} for the binding conditions of the device {device}: {}",
+                conditions.join(", ")
+            ),
             Self::Pods { wanted, available } => {
                 write!(f, "{available} of {wanted} pods are available")
             }

@@ -2,11 +2,13 @@
 
 use super::indexes;
 use super::node_info::{NodeInfo, same};
+use crate::devices::binding;
 use crate::world::{CachedObject, NodeUse, Placements, TermKind, World};
 use eventstore::Text;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use uuid::Uuid;
 
 pub struct Cluster {
     nodes: Vec<NodeInfo>,
@@ -17,6 +19,7 @@ pub struct Cluster {
     moves: Vec<Move>,
     touched: Vec<usize>,
     has_anti_affine_nominees: bool,
+    awaiting_devices: BTreeSet<Uuid>,
     domains: RefCell<BTreeMap<Text, Arc<Domains>>>,
 }
 
@@ -60,11 +63,15 @@ impl Cluster {
             moves: Vec::new(),
             touched: Vec::new(),
             has_anti_affine_nominees: false,
+            awaiting_devices: BTreeSet::new(),
             domains: RefCell::default(),
         };
         for (node, pod) in indexes::nominated(world) {
             if let Some(node) = cluster.find(node) {
                 cluster.add_nominee(pod, node);
+            }
+            if binding::has_conditions(world, pod) {
+                cluster.awaiting_devices.insert(pod.object.uid());
             }
         }
         cluster
@@ -89,6 +96,11 @@ impl Cluster {
     /// Whether a pod with required anti-affinity is or was nominated for a node.
     pub fn has_anti_affine_nominees(&self) -> bool {
         self.has_anti_affine_nominees
+    }
+
+    /// Whether a nominated pod has been given devices with binding conditions.
+    pub fn awaits_devices(&self, pod: &CachedObject) -> bool {
+        self.awaiting_devices.contains(&pod.object.uid())
     }
 
     pub fn placements(&self) -> &Placements {

@@ -38,6 +38,9 @@ pub fn place(request: &Request<'_>, placements: Vec<Placement>, group: Option<&T
             what: format!("reserve {node}: {wait}").into(),
         },
     };
+    let deadlines = placements.iter().filter_map(|each| each.pre_bind.deadline);
+    let requeue_at = deadlines.min();
+
     let (mut writes, mut expectations) = (Vec::new(), Vec::new());
     let mut nodes = BTreeSet::new();
     for placement in placements {
@@ -47,8 +50,8 @@ pub fn place(request: &Request<'_>, placements: Vec<Placement>, group: Option<&T
             expectations.extend([unchanged(&placement.node), no_binds(request.world, node)]);
         }
         match wait {
-            None => writes.extend(bind(request, pod, node)),
-            Some(_) => writes.extend(nominate(pod, Some(node))),
+            None => writes.extend(bind(request, &placement)),
+            Some(_) => writes.extend(hold(request, &placement)),
         }
         writes.extend(placement.pre_bind.writes);
         expectations.extend(placement.pre_bind.expectations);
@@ -61,7 +64,7 @@ pub fn place(request: &Request<'_>, placements: Vec<Placement>, group: Option<&T
     Decision {
         drafts: Vec::from_iter(draft),
         waiting: wait,
-        requeue_at: None,
+        requeue_at,
     }
 }
 
@@ -98,10 +101,13 @@ pub fn preempt(request: &Request<'_>, preemption: Preemption) -> Decision {
         expectations.push(unchanged(victim));
     }
     for pod in displaced.iter().take_while(|it| budget.admits(it.weight())) {
-        writes.extend(nominate(pod, None));
+        writes.extend(end_nomination(pod));
         expectations.push(unchanged(pod));
     }
-    let intent = if victims.is_empty() {
+    let intent = if leaving == 0 {
+        let what = format!("nominate for {node}, in the place of pods that wait for their devices");
+        Intent::Reconcile { what: what.into() }
+    } else if victims.is_empty() {
         let what = format!("nominate for {node}, where pods of lower priority are terminating");
         Intent::Reconcile { what: what.into() }
     } else {
@@ -148,8 +154,43 @@ fn no_binds(world: &World, node: &str) -> Expectation {
     }
 }
 
-fn bind(request: &Request<'_>, pod: &CachedObject, node: &str) -> Vec<Write> {
-    let mut object = pod.object.to_value();
+/// The pod with the status that the plugins give it.
+fn placed_pod(placement: &Placement) -> Value {
+    let mut object = placement.pod.object.to_value();
+    if let Some(claim) = &placement.pre_bind.extended_claim {
+        let (status, field) = (
+            ensure_map(&mut object["status"]),
+            "extendedResourceClaimStatus",
+        );
+        match claim {
+            Value::Null => status.shift_remove(field),
+            claim => status.insert(field.to_owned(), claim.clone()),
+        };
+    }
+    object
+}
+
+/// Nominates a pod that must wait before it is bound. Writes nothing if its status already says so.
+fn hold(request: &Request<'_>, placement: &Placement) -> Vec<Write> {
+    let (pod, node) = (&placement.pod, &placement.node.object.key.name);
+    let is_nominated = (pod.pod()).is_some_and(|it| it.nominated.as_ref() == Some(node));
+    if is_nominated && placement.pre_bind.extended_claim.is_none() {
+        return Vec::new();
+    }
+
+    let mut object = placed_pod(placement);
+    set_nominated(&mut object, Some(node));
+    let mut writes = vec![update_status(pod, object)];
+    if let Some(waiting @ Waiting::DeviceBinding { .. }) = &placement.pre_bind.wait {
+        let (reason, message) = ("BindingConditionsPending", waiting.to_string());
+        writes.extend(event(request, pod, Severity::Normal, reason, message));
+    }
+    writes
+}
+
+fn bind(request: &Request<'_>, placement: &Placement) -> Vec<Write> {
+    let (pod, node) = (&placement.pod, placement.node.object.key.name.as_str());
+    let mut object = placed_pod(placement);
     object["spec"]["nodeName"] = json!(node);
     let bound = Condition::new("PodScheduled", "True", "", "");
     let more = json!({ "lastProbeTime": Value::Null });
@@ -165,11 +206,11 @@ fn bind(request: &Request<'_>, pod: &CachedObject, node: &str) -> Vec<Write> {
     writes
 }
 
-/// None if the pod's status already says so.
-fn nominate(pod: &CachedObject, node: Option<&Text>) -> Option<Write> {
-    (pod.pod()?.nominated.as_ref() != node).then(|| {
+/// None if the pod has no nomination.
+fn end_nomination(pod: &CachedObject) -> Option<Write> {
+    pod.pod()?.nominated.is_some().then(|| {
         let mut object = pod.object.to_value();
-        set_nominated(&mut object, node);
+        set_nominated(&mut object, None);
         update_status(pod, object)
     })
 }

@@ -25,9 +25,11 @@ use crate::world::{CachedObject, Index, World};
 use eventstore::{Key, Time};
 use framework::{Framework, GangOutcome, Membership, Outcome, Request};
 use indexes::queue_order;
+use serde_json::Value;
 use types::json::text;
 use types::write::Operation;
 
+pub use crate::devices::binding::awaited_conditions;
 pub use framework::{Candidate, Rejection, Trace};
 pub use node_info::NodeInfo;
 pub use plugin::{Caching, Cycle, Helped, MAX_SCORE, Plugin, PreBind, PreFilter, Unfit, Wake};
@@ -138,11 +140,10 @@ impl Reconciler for Scheduler {
 
         // Another pod may have got the draft's devices meanwhile.
         let has_same_devices = |fresh: &PreBind| {
-            fresh
-                .writes
-                .iter()
-                .filter(is_claim)
-                .all(|it| writes.clone().any(|own| own == it))
+            fresh.writes.iter().filter(is_claim).all(|it| {
+                let mut own = writes.clone().filter(|own| own.0 == it.0);
+                own.any(|own| without_timestamp(&own.1) == without_timestamp(&it.1))
+            })
         };
 
         // A pod that waits on its nominated node is not written again.
@@ -189,6 +190,17 @@ impl Reconciler for Scheduler {
             Outcome::Unschedulable(failed) => drafts::unschedulable(&request, failed),
         }
     }
+}
+
+/// A write of a claim, without the time at which its allocation was decided.
+fn without_timestamp(operation: &Operation) -> Operation {
+    let mut operation = operation.clone();
+    if let Operation::Status(claim) = &mut operation
+        && let Some(Value::Object(allocation)) = claim.pointer_mut("/status/allocation")
+    {
+        allocation.shift_remove(crate::devices::allocation::TIMESTAMP);
+    }
+    operation
 }
 
 fn decide_member(request: &Request<'_>, outcome: GangOutcome) -> Decision {

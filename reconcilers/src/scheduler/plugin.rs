@@ -10,6 +10,7 @@ use crate::runtime::Waiting;
 use crate::runtime::change::Write;
 use crate::world::{CachedObject, Delta, Index, Pod, World};
 use eventstore::{Expectation, Key, Text, Time};
+use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -108,6 +109,11 @@ impl<'a> Cycle<'a> {
         &self.settings.args
     }
 
+    /// Whether the pod's profile filters with DynamicResources.
+    pub(super) fn allocates_devices(&self) -> bool {
+        self.settings.allocates_devices
+    }
+
     /// The pods that this round has placed.
     pub fn reserved(&self) -> impl Iterator<Item = &'a Arc<CachedObject>> + use<'a> {
         self.cluster.reserved().iter()
@@ -169,6 +175,10 @@ pub struct PreBind {
     pub expectations: Vec<Expectation>,
     /// If set, the writes are proposed without the bind, and the pod is nominated for the node, which keeps its room reserved.
     pub wait: Option<Waiting>,
+    /// When the pod that waits is decided again, even if nothing changes.
+    pub deadline: Option<Time>,
+    /// The pod's new `status.extendedResourceClaimStatus`. Null removes it.
+    pub extended_claim: Option<Value>,
 }
 
 /// Maps the changes of one resource to the waiting pods that they can help. It runs on the leader for each change, so it must be cheap.

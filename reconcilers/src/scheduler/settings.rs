@@ -1,5 +1,6 @@
 //! The profiles of the stored `KubeSchedulerConfiguration`, resolved against the table of plugins. Without one, there is the default profile.
 
+use super::plugins::DynamicResources;
 use crate::world::{CachedObject, Index, World};
 use eventstore::{Key, Text};
 use std::collections::BTreeMap;
@@ -51,6 +52,7 @@ pub struct Settings {
     /// (plugin, weight).
     pub scores: Vec<(usize, i64)>,
     pub preempts: bool,
+    pub allocates_devices: bool,
     pub args: Args,
     /// 0 means adaptive.
     percentage: usize,
@@ -91,6 +93,7 @@ impl Settings {
             filters: at("filter").map(|(plugin, _)| plugin).collect(),
             scores: Vec::from_iter(at("score").filter(|(plugin, _)| table[*plugin].1 > 0)),
             preempts: profile.plugins.runs("postFilter", "DefaultPreemption"),
+            allocates_devices: at("filter").any(|(it, _)| table[it].0 == DynamicResources::NAME),
             args: profile.args().unwrap_or_default(),
             percentage: percentage.clamp(0, 100) as usize,
         }

@@ -26,12 +26,12 @@ mod topology;
 
 pub use cached_object::{CachedObject, TypedView};
 pub use delta::{Delta, WorldChange};
-pub use device_slice::DeviceSlice;
+pub use device_slice::{Capacity, CounterSet, DeviceAmounts, DeviceSlice};
 pub use index::Index;
 pub use json::rfc3339;
 pub use meta::{Meta, Owner};
 pub use name_hash::name_hash;
-pub use node::{Node, Taint};
+pub use node::{ClaimSupport, Node, Taint};
 pub use node_images::{ImageCounts, ImageId, NodeImages};
 pub use node_match::term_holds;
 pub use node_readiness::NodeReadiness;

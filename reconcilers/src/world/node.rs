@@ -9,6 +9,7 @@ use serde::Deserialize;
 use std::net::IpAddr;
 use types::json::or_default;
 use types::node_notices;
+use types::pod::{FeatureSet, NodeDescription};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
@@ -26,8 +27,40 @@ pub struct Node {
     pub images: NodeImages,
     /// The ports of Services on which its host listens, like `22/TCP`.
     pub ports_in_use: Vec<Text>,
-    /// Its agent is of release 0.3 or earlier, and would start a pod without its devices.
-    pub ignores_resource_claims: bool,
+    pub features: FeatureSet,
+    pub claim_support: ClaimSupport,
+}
+
+/// Which ResourceClaims a node's agent or kubelet prepares. With any other, it would start the pod without its devices.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ClaimSupport {
+    None,
+    /// Those of `spec.resourceClaims`.
+    Declared,
+    /// Also the one that the scheduler makes for extended resources.
+    #[default]
+    Extended,
+}
+
+impl ClaimSupport {
+    /// Agents have claims from release 0.4 on, and extended resources from 0.7. Kubelets have the latter by default from 1.36.
+    fn of(kubelet_version: &str) -> Self {
+        let numbers = |version: &str| {
+            let mut numbers = version.split('.').map(|it| it.parse::<u32>().ok());
+            numbers.next().flatten().zip(numbers.next().flatten())
+        };
+        match kubelet_version.split_once("-reckon-") {
+            Some((_, release)) => match numbers(release) {
+                Some((0, ..=3)) => Self::None,
+                Some((0, 4..=6)) => Self::Declared,
+                _ => Self::Extended,
+            },
+            None => match numbers(kubelet_version.trim_start_matches('v')) {
+                Some((1, ..=35)) => Self::Declared,
+                _ => Self::Extended,
+            },
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -84,6 +117,8 @@ struct StatusJson {
     images: Vec<ImageJson>,
     #[serde(rename = "nodeInfo", deserialize_with = "or_default")]
     info: InfoJson,
+    #[serde(rename = "declaredFeatures", deserialize_with = "or_default")]
+    declared_features: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -91,6 +126,8 @@ struct StatusJson {
 struct InfoJson {
     #[serde(deserialize_with = "or_default")]
     kubelet_version: String,
+    #[serde(deserialize_with = "or_default")]
+    container_runtime_version: String,
 }
 
 impl Node {
@@ -124,7 +161,14 @@ impl Node {
             [] => std::slice::from_ref(&json.spec.pod_cidr),
             listed => listed,
         };
+        let declared = json.status.declared_features.iter();
+        let description = NodeDescription {
+            declared_features: declared.map(String::as_str).collect(),
+            kubelet_version: &json.status.info.kubelet_version,
+            runtime_version: &json.status.info.container_runtime_version,
+        };
         Self {
+            features: description.features(),
             pod_cidrs: pod_cidrs
                 .iter()
                 .filter_map(|cidr| Some(cidr.parse::<IpNet>().ok()?.trunc()))
@@ -132,9 +176,7 @@ impl Node {
             internal_ips: addresses("InternalIP"),
             external_ips: addresses("ExternalIP"),
             images: NodeImages::of(&json.status.images),
-            ignores_resource_claims: ["-reckon-0.1.", "-reckon-0.3."]
-                .iter()
-                .any(|it| json.status.info.kubelet_version.contains(it)),
+            claim_support: ClaimSupport::of(&json.status.info.kubelet_version),
             ports_in_use,
             unschedulable: json.spec.unschedulable,
             taints: json.spec.taints,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 use types::pod::{
-    ContainerPort, Fields, NodeTerm, PodCondition, PodPhase, PodResourceClaim, PodSpec,
+    ContainerPort, FeatureSet, Fields, NodeTerm, PodCondition, PodPhase, PodResourceClaim, PodSpec,
     PreferredTerm,
 };
 use types::resources::Resources;
@@ -35,6 +35,8 @@ pub struct Pod {
     /// The PersistentVolumeClaims of its volumes, each once. They are not in the template, because each pod of a StatefulSet has its own.
     pub claims: Box<[PodClaim]>,
     pub resource_claims: Box<[PodResourceClaim]>,
+    /// `status.extendedResourceClaimStatus`.
+    pub extended_claim: Option<Box<types::pod::ExtendedClaimStatus>>,
     /// Its fields are also reached directly: `pod.requests`.
     pub template: Arc<PodTemplate>,
 }
@@ -62,6 +64,8 @@ pub struct PodTemplate {
     pub preferred_terms: Vec<PreferredTerm>,
     pub topology: Option<Box<Topology>>,
     pub tolerations: Vec<Toleration>,
+    /// Those that its node must have.
+    pub features: FeatureSet,
 }
 
 impl Deref for Pod {
@@ -164,6 +168,7 @@ impl Pod {
                 &spec.resource_claims,
                 &status.resource_claim_statuses,
             ),
+            extended_claim: status.extended_resource_claim_status.clone(),
             template: Arc::new(PodTemplate::of(spec)),
         })
     }
@@ -179,6 +184,7 @@ impl PodTemplate {
             host_ports: host_ports(&spec),
             disks: pod_volumes::disks(&spec),
             named_ports: named_ports(&spec),
+            features: FeatureSet::needed_to_schedule(&spec),
             images: (spec.containers.iter().chain(&spec.init_containers))
                 .map(|container| ImageId::of(&container.image))
                 .collect(),

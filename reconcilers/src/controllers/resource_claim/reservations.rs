@@ -7,7 +7,7 @@ use types::pod::PodResourceClaim;
 
 use super::{ENTRY_ANNOTATION, is_done};
 use crate::devices::claim::{Claim, MAX_CONSUMERS, consumer};
-use crate::devices::{self, CLAIMS, USERS};
+use crate::devices::{self, CLAIMS, USERS, extended, has_all_features};
 use crate::runtime::change::{delete, unchanged, update, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::scheduler;
@@ -22,7 +22,11 @@ impl Reconciler for Reservations {
     }
 
     fn triggers(&self) -> Triggers {
-        Triggers::for_resource(CLAIMS).watches(resource::PODS, claims_of_pod)
+        Triggers::for_resource(CLAIMS).watches(resource::PODS, |delta, world| {
+            let mut keys = claims_of_pod(delta, world);
+            keys.extend(unnamed_claims(delta, world));
+            keys
+        })
     }
 
     fn indexes(&self) -> Vec<Index> {
@@ -80,7 +84,12 @@ impl Reconciler for Reservations {
                 vec![update_status(cached, with_consumers(cached, consumers))],
             )
         } else if consumers.is_empty() && is_left_over(world, cached) {
-            ("delete it, because its pod is done", vec![delete(cached)])
+            let what = if world.controller_of(cached).is_some_and(|it| is_done(it)) {
+                "delete it, because its pod is done"
+            } else {
+                "delete it, because its pod fits no node"
+            };
+            (what, vec![delete(cached)])
         } else {
             return Decision::nothing();
         };
@@ -98,10 +107,19 @@ fn is_stuck(world: &World, pod: &CachedObject) -> bool {
         && pod.pod().is_some_and(|it| it.nominated.is_none())
 }
 
+/// Whether it was made for a pod that has no more use for it. A claim for extended resources suits only some nodes, so a pod that is
+/// scheduled again gets a new one.
 fn is_left_over(world: &World, claim: &CachedObject) -> bool {
-    !claim.object.is_terminating()
-        && world.controller_of(claim).is_some_and(|it| is_done(it))
-        && claim.object.to_value()["metadata"]["annotations"][ENTRY_ANNOTATION].is_string()
+    let Some(pod) = world.controller_of(claim) else {
+        return false;
+    };
+
+    let is_unused = if extended::is_extended_claim(claim) && has_all_features(world) {
+        is_done(pod) || is_stuck(world, pod)
+    } else {
+        is_done(pod) && claim.meta.annotation(ENTRY_ANNOTATION).is_some()
+    };
+    is_unused && !claim.object.is_terminating()
 }
 
 fn with_consumers(claim: &CachedObject, consumers: Vec<Value>) -> Value {
@@ -116,12 +134,20 @@ fn with_consumers(claim: &CachedObject, consumers: Vec<Value>) -> Value {
 }
 
 pub(super) fn claims_of_pod(delta: &Delta, _: &World) -> Vec<Key> {
-    delta
-        .versions()
-        .flat_map(|pod| {
-            devices::entries(pod)
-                .iter()
-                .filter_map(|it| devices::claim_key(pod, it))
+    let pods = delta.versions();
+    pods.flat_map(|pod| devices::claim_keys(pod)).collect()
+}
+
+/// A recovery without nodes resets a pod's status, which then no longer names the claim for its extended resources.
+fn unnamed_claims(delta: &Delta, world: &World) -> Vec<Key> {
+    let pod = delta.after.as_deref().filter(|cached| {
+        let pod = cached.pod();
+        pod.is_some_and(|it| {
+            it.extended_claim.is_none() && extended::requested(it).next().is_some()
         })
-        .collect()
+    });
+    let claims = pod
+        .into_iter()
+        .flat_map(|it| extended::claims_of(world, it));
+    claims.map(|it| it.object.key.clone()).collect()
 }

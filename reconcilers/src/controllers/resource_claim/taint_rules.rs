@@ -35,7 +35,11 @@ impl Reconciler for TaintRules {
         Triggers::for_resource(RULES)
             .watches(CLAIMS, all)
             .watches(resource::PODS, all)
-            .when(|delta, _| delta.versions().any(|it| !devices::entries(it).is_empty()))
+            .when(|delta, _| {
+                delta
+                    .versions()
+                    .any(|it| devices::claim_keys(it).next().is_some())
+            })
     }
 
     fn indexes(&self) -> Vec<Index> {

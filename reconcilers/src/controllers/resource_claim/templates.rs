@@ -7,7 +7,6 @@ use types::json::{ensure_list, take_from};
 use types::pod::PodResourceClaim;
 
 use super::{ENTRY_ANNOTATION, is_done};
-use crate::controllers::generated_name;
 use crate::devices::{self, CLAIMS, TEMPLATES, USERS};
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{
@@ -18,9 +17,6 @@ use crate::runtime::{
     Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting, truncated,
 };
 use crate::world::{CachedObject, Delta, Index, World, resource};
-
-/// With its suffix, a generated name fits a label.
-const MAX_PREFIX_BYTES: usize = 57;
 
 #[derive(Debug)]
 pub struct ClaimTemplates;
@@ -81,7 +77,7 @@ impl Reconciler for ClaimTemplates {
                 }
                 (None, Some(template)) if !budget.admits(template.weight()) => break,
                 (None, Some(template)) => {
-                    let claim = free_key(world, pod, &entry.name);
+                    let claim = devices::free_claim_key(world, pod, &entry.name);
                     draft.expectations.push(absent(&claim));
                     draft.writes.push(create(
                         &claim,
@@ -148,25 +144,6 @@ fn missing<'a>(
             && devices::claim_key(pod, it).is_none_or(is_lost)
     });
     entries.filter_map(|it| Some((it, devices::template_key(pod, it)?)))
-}
-
-fn free_key(world: &World, pod: &CachedObject, entry: &str) -> Key {
-    let prefix = format!("{}-{entry}", pod.object.key.name);
-    let prefix = prefix[..prefix.floor_char_boundary(MAX_PREFIX_BYTES)].trim_end_matches('.');
-    let mut keys = (0u64..).map(|attempt| {
-        let suffix = generated_name::suffix(&[
-            pod.object.uid().as_bytes(),
-            entry.as_bytes(),
-            &attempt.to_le_bytes(),
-        ]);
-        Key::new(
-            CLAIMS,
-            pod.object.key.namespace.clone(),
-            format!("{prefix}-{suffix}"),
-        )
-    });
-    keys.find(|it| world.get(it).is_none())
-        .expect("the attempts do not end")
 }
 
 fn new_claim(key: &Key, pod: &CachedObject, entry: &str, template: &Value) -> Value {

@@ -132,6 +132,7 @@ impl Pipeline {
     /// Runs the filters on one node. The error names the first plugin that rejects it.
     ///
     /// The pod must fit both with and without the nominated pods of equal or higher priority, because these may never arrive.
+    /// One that waits for its devices counts whatever its priority is, until a preemption displaces it.
     pub fn check(
         &self,
         cycle: &Cycle<'_>,
@@ -146,7 +147,8 @@ impl Pipeline {
         };
         let mut ahead = node.nominated.iter().filter(|other| {
             let priority = other.pod().map(|other| other.priority);
-            priority >= Some(cycle.pod.priority) && !same(other, cycle.cached)
+            (priority >= Some(cycle.pod.priority) || cycle.cluster.awaits_devices(other))
+                && !same(other, cycle.cached)
         });
         if let Some(first) = ahead.next() {
             let mut crowded = node.clone();
@@ -222,6 +224,8 @@ impl Pipeline {
             all.writes.extend(own.writes);
             all.expectations.extend(own.expectations);
             all.wait = all.wait.or(own.wait);
+            all.deadline = all.deadline.into_iter().chain(own.deadline).min();
+            all.extended_claim = all.extended_claim.or(own.extended_claim);
         }
         all
     }

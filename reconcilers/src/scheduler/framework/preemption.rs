@@ -145,16 +145,22 @@ impl Preemptions {
     }
 
     /// Removes all pods of lower priority, then puts back as many as fit: first those that a budget protects, and the most important first.
+    /// A pod of lower priority that waits for its devices only loses its nomination, which costs nothing.
     fn dry_run(&mut self, attempt: Attempt<'_>, node: usize) -> Result<DryRun, Unfit> {
         let cycle = attempt.cycle;
         let real = &cycle.cluster.nodes()[node];
         let mut lower = Vec::from_iter(lower_priority(cycle, real));
         self.considered += lower.len();
-        if lower.is_empty() {
+        let is_displaced = |other: &Arc<CachedObject>| {
+            cycle.cluster.awaits_devices(other)
+                && (other.pod()).is_some_and(|it| it.priority < cycle.pod.priority)
+        };
+        if lower.is_empty() && !real.nominated.iter().any(is_displaced) {
             return Err(Unfit::unresolvable(NO_VICTIMS));
         }
         let check = |node: &NodeInfo| attempt.pipeline.check(cycle, attempt.prepared, node);
         let mut node = real.clone();
+        node.nominated.retain(|other| !is_displaced(other));
         for pod in &lower {
             node.assume(pod, -1);
         }

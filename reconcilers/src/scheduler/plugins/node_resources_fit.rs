@@ -1,7 +1,7 @@
 //! NodeResourcesFit: the requests of a node's pods must not exceed its allocatable resources, of which the number of pods is one.
 //! Scores by how much of the node is requested with the pod on it: LeastAllocated, MostAllocated or RequestedToCapacityRatio.
 
-use crate::devices::EXTENDED;
+use crate::devices::{EXTENDED, extended, has_all_features};
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::plugin::{Caching, Cycle, MAX_SCORE, Plugin, Unfit};
 use crate::world::{Index, Pod, weight_of};
@@ -31,9 +31,13 @@ impl Plugin for NodeResourcesFit {
             if *request > 0
                 && node.used.requested.get(name).saturating_add(*request) > allocatable
                 && !is_ignored(&cycle.args().resources_fit, name)
+                && !(allocatable == 0 && is_left_to_class(cycle, name))
             {
                 reasons.push(reason(name));
-                if allocatable == 0 && cycle.world.lookup(&EXTENDED, name).next().is_some() {
+                if allocatable == 0
+                    && !has_all_features(cycle.world)
+                    && cycle.world.lookup(&EXTENDED, name).next().is_some()
+                {
                     reasons.push("extended resources of a DeviceClass are not supported (use a ResourceClaim)".into());
                 }
                 resolvable &= *request <= allocatable;
@@ -103,6 +107,11 @@ fn interpolate(shape: &[ShapePoint], utilization: i64) -> i64 {
         }
         (left, right) => left.or(right).map_or(0, score),
     }
+}
+
+/// Whether DynamicResources finds devices for the resource, on a node that has none of it.
+fn is_left_to_class(cycle: &Cycle<'_>, name: &str) -> bool {
+    cycle.allocates_devices() && extended::class_of(cycle.world, name).is_some()
 }
 
 /// Only extended resources can be ignored.

@@ -437,6 +437,8 @@ impl Bed {
                 // A victim without a grace period is gone at once, and a pod that its group left out is then scheduled alone.
                 || said[0].starts_with("evict: preempted")
                 || said[0].contains("(pod group")
+                // A pod that only waited for its devices leaves its room at once.
+                || said[0].contains("in the place of pods that wait")
                 || matches!(
                     name,
                     "namespace-controller" | "crd-controller" | "generic-garbage-collector"

@@ -5,7 +5,7 @@ use super::sandbox::{Sandbox, has_ready_address};
 use audit::Viewer;
 use eventstore::Key;
 use protocol::{Consequence, Plan, PlanItem};
-use reconcilers::{CachedObject, World};
+use reconcilers::{CachedObject, World, scheduler};
 use std::collections::{BTreeMap, BTreeSet};
 use types::error::shortened;
 use types::json::text;
@@ -186,6 +186,13 @@ impl<'a> Report<'a> {
             let Some((cached, pod)) = new else { continue };
             let owner = &workload(after, cached).object.key;
             match (&pod.node, same) {
+                // No driver runs in a plan.
+                (None, None)
+                    if let Some(waiting) = scheduler::awaited_conditions(after, cached) =>
+                {
+                    let message = format!("it is {waiting}");
+                    self.add_pod(Consequence::Unknown, key, owner, &message)
+                }
                 (None, None) => self.add_pod(
                     if was_pending.get_mut(owner).and_then(Vec::pop).is_some() {
                         Consequence::Warning

@@ -175,7 +175,12 @@ impl Sandbox {
             Limits::default(),
         );
         for (name, key) in outcome.decided {
-            if LEFT_OUT.contains(&name) {
+            // No driver runs here, so the wait for binding conditions would time out and begin again forever.
+            let awaits_driver = name == reconcilers::scheduler::NAME
+                && (self.world.get(&key)).is_some_and(|pod| {
+                    reconcilers::scheduler::awaited_conditions(&self.world, pod).is_some()
+                });
+            if LEFT_OUT.contains(&name) || awaits_driver {
                 self.queue.park(&self.reconcilers, name, &key);
             }
             self.record.refusals.remove(&(key, name));

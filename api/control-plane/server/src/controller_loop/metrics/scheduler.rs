@@ -97,7 +97,11 @@ impl Scheduler {
             let pod = self.track(key, queue);
             let failure = match waiting.get(key) {
                 None => None,
-                Some(Waiting::Gated { .. } | Waiting::Provisioning { .. }) => continue,
+                Some(
+                    Waiting::Gated { .. }
+                    | Waiting::Provisioning { .. }
+                    | Waiting::DeviceBinding { .. },
+                ) => continue,
                 Some(Waiting::Broken { .. } | Waiting::SetAside { .. }) => Some("error"),
                 Some(_) => Some("unschedulable"),
             };
