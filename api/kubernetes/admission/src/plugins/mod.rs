@@ -25,6 +25,7 @@ mod policy_version;
 mod priority;
 mod rbac_escalation;
 mod resource_quota;
+mod restored_devices;
 mod runtime_class;
 mod scheduler_configuration;
 mod service_account;
@@ -75,6 +76,7 @@ impl Chain {
             Arc::new(signer_rights::SignerRights),
             Arc::new(unfinished_upgrade::UnfinishedUpgrade),
             Arc::new(device_admin_access::DeviceAdminAccess),
+            Arc::new(restored_devices::RestoredDevices),
             Arc::new(claim_status_access::ClaimStatusAccess),
             Arc::new(param_access::ParamAccess),
             Arc::new(pod_topology_labels::PodTopologyLabels),

@@ -161,3 +161,52 @@ fn admin_access_to_devices_needs_a_labelled_namespace() {
         cluster.create(resource, "a", fields).unwrap();
     }
 }
+
+#[test]
+fn a_restored_slice_must_cover_what_claims_hold() {
+    const SLICES: &str = "resource.k8s.io/resourceslices";
+    let pool = "driver: d.test, nodeName: n1, pool: {name: n1, resourceSliceCount: 2}";
+    let counters = |memory: u8| {
+        format!(
+            "{{spec: {{{pool}, sharedCounters: [{{name: gpu, counters: {{memory: {{value: '{memory}'}}}}}}]}}}}"
+        )
+    };
+    let devices = |name: &str, is_shared: bool, cores: u8| {
+        let consumed = "consumesCounters: [{counterSet: gpu, counters: {memory: {value: '2'}}}]";
+        let device = format!(
+            "name: {name}, allowMultipleAllocations: {is_shared}, capacity: {{cores: {{value: '{cores}'}}}}"
+        );
+        format!("{{spec: {{{pool}, devices: [{{{device}, {consumed}}}]}}}}")
+    };
+    let share = "{status: {allocation: {devices: {results: [{driver: d.test, pool: n1, device: d0, consumedCapacity: {cores: '2'}}]}}}}";
+
+    // The number of claims, the slice, its restored version, and what that lacks.
+    for (claims, slice, version, lacking) in [
+        (2, "counters", counters(2), None),
+        (2, "counters", counters(1), Some("the counter gpu/memory")),
+        (0, "counters", counters(1), None),
+        (2, "devices", devices("d0", true, 4), None),
+        (2, "devices", devices("d0", true, 3), Some("the device d0")),
+        (2, "devices", devices("d0", false, 8), Some("the device d0")),
+        (1, "devices", devices("d0", false, 8), None),
+        (1, "devices", devices("d1", true, 8), Some("the device d0")),
+    ] {
+        let mut cluster = Cluster::new(Origin::Client);
+        cluster.create(SLICES, "counters", &counters(4)).unwrap();
+        cluster
+            .create(SLICES, "devices", &devices("d0", true, 8))
+            .unwrap();
+        for name in &["a", "b"][..claims] {
+            let claim = patched(&named(name), share);
+            cluster.store(key("resource.k8s.io/resourceclaims", name), &claim);
+        }
+
+        cluster.env.origin = Origin::Restore;
+        let restored = patched(&cluster.find(SLICES, slice).unwrap(), &version);
+        match (cluster.submit(SLICES, slice, Update(restored)), lacking) {
+            (Ok(_), None) => {}
+            (Err(refusal), Some(what)) if refusal.contains(what) => {}
+            (outcome, _) => panic!("{claims} claims and {version}: {outcome:?}"),
+        }
+    }
+}
