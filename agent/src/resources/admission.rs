@@ -167,9 +167,12 @@ impl State {
     }
 }
 
-/// A pod's requests, and one of the node's `pods`.
+/// A pod's requests that no ResourceClaim serves, and one of the node's `pods`.
 fn demand(pod: &Pod) -> Resources {
     let mut demand = pod.spec.requests();
+    demand
+        .0
+        .retain(|name, _| !pod.status.is_served_by_claim(name));
     demand.0.insert("pods".into(), 1);
     demand
 }

@@ -14,13 +14,12 @@ pub const OWN_CONDITIONS: [&str; 7] = [
     "PodResizeInProgress",
     "AllContainersRestarting",
 ];
-/// The other fields that it carries over.
-const FOREIGN_FIELDS: [&str; 2] = ["nominatedNodeName", "resourceClaimStatuses"];
 
 /// A report without what it has carried over, which may have changed since. The server keeps those fields as they are.
 pub(super) fn own_part(reported: &[u8]) -> Value {
     let mut status = serde_json::from_slice(reported).unwrap_or_default();
-    ensure_map(&mut status).retain(|field, _| !FOREIGN_FIELDS.contains(&field.as_str()));
+    ensure_map(&mut status)
+        .retain(|field, _| !types::pod::FOREIGN_STATUS_FIELDS.contains(&field.as_str()));
     if let Some(Value::Array(conditions)) = status.get_mut("conditions") {
         conditions.retain(|condition| OWN_CONDITIONS.contains(&text(&condition["type"])));
     }

@@ -54,6 +54,8 @@ struct Held {
     drivers: BTreeSet<String>,
     /// Those that no other claim may have.
     devices: BTreeSet<String>,
+    /// The device of each share, by the share's id.
+    shares: BTreeMap<String, String>,
     /// By uid, each with its containers and their requests.
     pods: BTreeMap<String, BTreeSet<(String, String)>>,
     /// What its drivers last answered.
@@ -71,6 +73,7 @@ struct Prepared {
     /// Empty for all.
     requests: Vec<String>,
     cdi_names: Vec<String>,
+    share_id: Option<String>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -84,6 +87,26 @@ fn rename_service(mut call: Call, from: &str, to: &str) -> Call {
 }
 
 impl Held {
+    /// Whether two versions of one claim have the same allocation. An agent of release 0.6 recorded no shares.
+    fn has_allocation_of(&self, new: &Self) -> bool {
+        self.drivers == new.drivers
+            && self.devices == new.devices
+            && (self.shares.is_empty() || self.shares == new.shares)
+    }
+
+    /// Whether one claim has all of a device that the other uses, or both have the same share.
+    fn overlaps(&self, other: &Self) -> bool {
+        let has_share_of = |one: &Self, whole: &Self| {
+            let mut devices = one.shares.values();
+            devices.any(|it| whole.devices.contains(it))
+        };
+        let mut shares = self.shares.iter();
+        !self.devices.is_disjoint(&other.devices)
+            || has_share_of(self, other)
+            || has_share_of(other, self)
+            || shares.any(|(id, device)| other.shares.get(id) == Some(device))
+    }
+
     fn devices_of(&self, pod: &str, container: &str) -> impl Iterator<Item = &Prepared> {
         self.prepared.iter().filter(move |device| {
             let serves = |request: &str| {
@@ -123,6 +146,29 @@ impl Held {
             )),
         }
     }
+}
+
+/// Fails while an earlier claim, or an earlier allocation of this one, is in the way.
+fn check_free(all: &BTreeMap<String, Held>, uid: &str, new: &Held) -> Result<(), String> {
+    let name = &new.name;
+    let mut others = all.iter().filter(|(other, _)| *other != uid);
+    // A driver may know a claim by its name. The message is the kubelet's.
+    let mut namesakes = others.clone();
+    if let Some((old, _)) =
+        namesakes.find(|(_, it)| it.namespace == new.namespace && it.name == *name)
+    {
+        return Err(format!(
+            "old ResourceClaim with same name {name} and different UID {old} still exists"
+        ));
+    }
+
+    let is_reallocated = all.get(uid).is_some_and(|it| !it.has_allocation_of(new));
+    if is_reallocated || others.any(|(_, it)| it.overlaps(new)) {
+        return Err(format!(
+            "an earlier pod still has the ResourceClaim {name} or one of its devices"
+        ));
+    }
+    Ok(())
 }
 
 impl Claims {
@@ -221,46 +267,25 @@ impl Claims {
     /// After a forced deletion or a recovery, the cluster counts a device as free while an earlier pod still runs with it.
     fn hold(&self, namespace: &str, pod: &str, claims: Vec<ReservedClaim>) -> Result<(), String> {
         self.change(|all| {
-            for ReservedClaim {
-                name,
-                uid,
-                drivers,
-                devices,
-                uses,
-            } in claims
-            {
-                let (drivers, devices) =
-                    (BTreeSet::from_iter(drivers), BTreeSet::from_iter(devices));
-                // Otherwise the pod could not be deleted before the driver is installed.
-                drivers
-                    .iter()
-                    .try_for_each(|it| self.driver(it).map(drop))?;
-// A driver may know a claim by its name. The message is the kubelet's.
-if let Some((old, _)) = all.iter().find(|(other, it)| **other != uid && it.namespace == namespace && it.name == name) {
-return Err(format!("old ResourceClaim with same name {name} and different UID {old} still exists"));
-}
-if all.iter().any(|(other, it)| {
-                    if *other == uid {
-                        it.devices != devices || it.drivers != drivers
-                    } else {
-                        !it.devices.is_disjoint(&devices)
-                    }
-                }) {
-                    return Err(format!(
-                        "an earlier pod still has the ResourceClaim {name} or one of its devices"
-                    ));
-                }
-                let held = all.entry(uid).or_insert(Held {
+            for claim in claims {
+                let shares = claim.shares.into_iter().map(|it| (it.id, it.device));
+                let new = Held {
                     namespace: namespace.to_owned(),
-                    name,
-                    drivers,
-                    devices,
+                    name: claim.name,
+                    drivers: BTreeSet::from_iter(claim.drivers),
+                    devices: BTreeSet::from_iter(claim.devices),
+                    shares: shares.collect(),
                     ..Held::default()
-                });
-                held.pods
-                    .entry(pod.to_owned())
-                    .or_default()
-                    .extend(uses.into_iter().map(|it| (it.container, it.request)));
+                };
+                // Otherwise the pod could not be deleted before the driver is installed.
+                for driver in &new.drivers {
+                    self.driver(driver)?;
+                }
+                check_free(all, &claim.uid, &new)?;
+
+                let uses = claim.uses.into_iter().map(|it| (it.container, it.request));
+                let held = all.entry(claim.uid).or_insert(new);
+                held.pods.entry(pod.to_owned()).or_default().extend(uses);
             }
             Ok(())
         })
@@ -307,6 +332,7 @@ if all.iter().any(|(other, it)| {
                         name: it.device_name,
                         requests: it.request_names,
                         cdi_names: it.cdi_device_ids,
+                        share_id: it.share_id,
                     }),
             );
         }
@@ -344,6 +370,7 @@ if all.iter().any(|(other, it)| {
             driver: it.driver,
             pool: it.pool,
             name: it.name,
+            share_id: it.share_id,
         };
         let claims = self
             .of_pod(pod)

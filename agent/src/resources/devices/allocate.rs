@@ -27,7 +27,8 @@ pub enum AllocationError {
 }
 
 impl Devices {
-    /// A container keeps the devices that it has. An extended resource that no plugin has advertised needs none.
+    /// A container keeps the devices that it has. An extended resource needs none if no plugin has advertised it, or if a
+    /// ResourceClaim serves it.
     pub async fn allocate(&self, pod: &Pod) -> Result<(), AllocationError> {
         let inits = pod.spec.init_containers.iter();
         let inits = inits.map(|container| (container, !container.is_sidecar()));
@@ -35,7 +36,10 @@ impl Devices {
         for (container, is_reusable) in containers.collect::<Vec<_>>() {
             for (resource, quantity) in &container.resources.limits {
                 let count = usize::try_from(quantity.value()).unwrap_or(0);
-                if count == 0 || !self.manages(&pod.metadata.uid, resource) {
+                if count == 0
+                    || pod.status.is_served_by_claim(resource)
+                    || !self.manages(&pod.metadata.uid, resource)
+                {
                     continue;
                 }
                 let wanted = Assignment {

@@ -4,7 +4,7 @@ use agent_protocol::plugins::dra::dra_plugin_server::{DraPlugin, DraPluginServer
 use tonic::{Request, Response, Status};
 
 use super::*;
-use crate::proto::{ClaimUse, StorageResponse};
+use crate::proto::{ClaimUse, DeviceShare, StorageResponse};
 use crate::session::dial::{Connection, DialError};
 use crate::unix_grpc;
 
@@ -32,6 +32,7 @@ impl DraPlugin for Recorder {
                 cdi_device_ids: vec![it.to_owned()],
                 pool_name: "p".into(),
                 device_name: it[..3].into(),
+                share_id: Some(format!("share of {it}")),
             })
             .into();
         Ok(Response::new(dra::PreparedClaims {
@@ -83,7 +84,34 @@ fn claim(uid: &str, request: &str) -> Vec<ReservedClaim> {
         drivers: vec!["d".into()],
         devices: vec!["d/p/0".into()],
         uses,
+        shares: Vec::new(),
     }]
+}
+
+#[tokio::test]
+async fn shares_of_a_device_are_kept_apart_by_their_ids() {
+    let folder = tempfile::tempdir().unwrap();
+    let claims = Claims::open(&folder.path().join("claims.json")).unwrap();
+    let _driver = claims.register("d", Path::new("unused.sock"), &[SERVICE.into()]);
+    let share = |uid: &str, id: &str| {
+        let mut claims = claim(uid, "");
+        let device = claims[0].devices.remove(0);
+        let id = id.into();
+        claims[0].shares.push(DeviceShare { device, id });
+        claims
+    };
+
+    // Each is held while the accepted ones before it still are.
+    for (pod, claim, is_accepted) in [
+        ("first", share("a", "1"), true),
+        ("same claim", share("a", "1"), true),
+        ("another share", share("b", "2"), true),
+        ("allocated anew", share("a", "3"), false),
+        ("same share", share("c", "1"), false),
+        ("whole device", claim("d", ""), false),
+    ] {
+        assert_eq!(claims.hold("ns", pod, claim).is_ok(), is_accepted, "{pod}");
+    }
 }
 
 #[tokio::test]
@@ -129,6 +157,7 @@ async fn a_shared_claim_keeps_its_device_until_its_last_pod_is_gone_also_across_
         Vec::from_iter(listed.iter().map(|it| [&it.driver, &it.pool, &it.name])),
         [["d", "p", "gpu"]]
     );
+    assert_eq!(listed[0].share_id.as_deref(), Some("share of gpu/large"));
     assert!(
         claims
             .release("two")

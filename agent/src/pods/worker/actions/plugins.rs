@@ -64,7 +64,9 @@ impl ActionRunner {
     }
 
     async fn set_up_claims(&self) -> Result<(), String> {
-        if self.had_sandbox || self.pod.spec.resource_claims.is_empty() {
+        let has_claims = !self.pod.spec.resource_claims.is_empty()
+            || self.pod.status.extended_resource_claim_status.is_some();
+        if self.had_sandbox || !has_claims {
             return Ok(());
         }
         let runtime = self
