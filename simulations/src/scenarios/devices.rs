@@ -1,5 +1,5 @@
-//! More pods than devices, under drawn deletions, undos, restores and failovers, and again after a recovery. No device is given out twice,
-//! and in the end each has one running pod.
+//! More pods than devices, under drawn deletions, undos, restores and failovers, and again after a recovery. No device is overcommitted,
+//! and in the end as many pods run as the pool has room for.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,16 +19,53 @@ use crate::mistakes::proved;
 use crate::workload::ClientLog;
 
 const GROUP: &str = "/apis/resource.k8s.io/v1";
+/// How many pods each pool has room for.
 const DEVICES: usize = 3;
 /// Each is a ReplicaSet of one pod. The first ones have a claim of that name, and the others a template.
 const APPS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const WITH_CLAIM: usize = 3;
 
+#[derive(Clone, Copy)]
+enum Pool {
+    Whole,
+    /// One counter has room for half of the devices, and another for one of a pair.
+    Partitioned,
+    /// A partition with room for two shares, and a pair of overlapping partitions.
+    Shared,
+}
+
+impl Pool {
+    /// What each of its slices has.
+    fn slices(self) -> Vec<(&'static str, Value)> {
+        let counters = |value: &str| json!({"memory": {"value": value}});
+        let partition = |name: &str, set: &str| json!({"name": name, "consumesCounters": [{"counterSet": set, "counters": counters("1Gi")}]});
+        let mut devices = vec![partition("left", "pair"), partition("right", "pair")];
+        match self {
+            Self::Whole => {
+                let devices = (0..DEVICES).map(|it| json!({"name": format!("gpu-{it}")}));
+                return vec![("devices", devices.collect())];
+            }
+            Self::Partitioned => {
+                devices.extend(["a", "b", "c", "d"].map(|it| partition(it, "gpu")))
+            }
+            Self::Shared => {
+                let mut shared = partition("shared", "gpu");
+                let policy = json!({"default": "400m", "validRange": {"min": "400m"}});
+                shared["capacity"] = json!({"cores": {"value": "1", "requestPolicy": policy}});
+                shared["allowMultipleAllocations"] = true.into();
+                devices.push(shared);
+            }
+        }
+        let sets = json!([{"name": "gpu", "counters": counters("2Gi")}, {"name": "pair", "counters": counters("1Gi")}]);
+        vec![("sharedCounters", sets), ("devices", devices.into())]
+    }
+}
+
 async fn post(harness: &Harness, path: &str, body: Value) -> Value {
     done(harness.call(0, Method::POST, path, Some(&body)).await)
 }
 
-async fn install(harness: &Harness) {
+async fn install(harness: &Harness, pool: Pool) {
     let create = async |path: &str, name: &str, spec: Value| {
         post(
             harness,
@@ -37,11 +74,20 @@ async fn install(harness: &Harness) {
         )
         .await
     };
-    let devices = Vec::from_iter((0..DEVICES).map(|it| json!({"name": format!("gpu-{it}")})));
     let wanted =
         json!({"devices": {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}});
     create(&format!("{GROUP}/deviceclasses"), "gpu", json!({})).await;
-    create(&format!("{GROUP}/resourceslices"), "rack", json!({"driver": "gpu.test", "allNodes": true, "pool": {"name": "rack", "resourceSliceCount": 1}, "devices": devices})).await;
+    let slices = pool.slices();
+    for (field, content) in &slices {
+        let pool = json!({"name": "rack", "resourceSliceCount": slices.len()});
+        let spec = json!({"driver": "gpu.test", "allNodes": true, "pool": pool, *field: content});
+        create(
+            &format!("{GROUP}/resourceslices"),
+            &field.to_lowercase(),
+            spec,
+        )
+        .await;
+    }
     for (number, app) in APPS.into_iter().enumerate() {
         let (plural, field, spec) = if number < WITH_CLAIM {
             ("resourceclaims", "resourceClaimName", wanted.clone())
@@ -63,12 +109,12 @@ async fn install(harness: &Harness) {
     }
 }
 
-/// Waits until each device has one pod.
+/// Waits until the pool is full.
 async fn settle(harness: &Harness) {
     harness
-        .until("one running pod for each device", 600, async || {
+        .until("a full pool, whose pods run", 600, async || {
             let view = harness.replica(0).view();
-            let [claims, mut pods] = [RESOURCE_CLAIMS, "pods"]
+            let [claims, slices, mut pods] = [RESOURCE_CLAIMS, devices::SLICES, "pods"]
                 .map(|it| Vec::from_iter(view.list(it, None).map(|it| it.to_value())));
             let is_complete = pods.len() == APPS.len();
             pods.retain(|it| it["spec"]["nodeName"].is_string());
@@ -86,8 +132,8 @@ async fn settle(harness: &Harness) {
             pods.retain(|it| {
                 it["status"]["phase"] == "Running" && it["metadata"]["deletionTimestamp"].is_null()
             });
-            (devices::count(&claims).unwrap() == DEVICES && pods.len() == DEVICES && is_complete)
-                .then_some(())
+            let held = devices::count(&Vec::from_iter(claims.iter().chain(&slices))).unwrap();
+            (held == DEVICES && pods.len() == DEVICES && is_complete).then_some(())
         })
         .await;
 }
@@ -133,7 +179,7 @@ async fn disturb(harness: &mut Harness, rng: &SimRng, rounds: u32) {
     settle(harness).await;
 }
 
-fn check(seed: u64) {
+fn check(seed: u64, pool: Pool) {
     println!("seed {seed}");
     run_scenario(async {
         let (rng, archive, mut cluster) = (
@@ -143,7 +189,7 @@ fn check(seed: u64) {
         );
         cluster.archive = Some(archive.clone());
         let mut harness = Harness::from_cluster(cluster, 2).await;
-        install(&harness).await;
+        install(&harness, pool).await;
         let installed = harness.replica(0).view().revision;
         disturb(&mut harness, &rng, 12).await;
         let store = harness.replica(0).store();
@@ -170,11 +216,25 @@ fn check(seed: u64) {
 
 #[test]
 fn no_device_is_given_out_twice() {
-    check(1);
+    check(1, Pool::Whole);
+}
+
+#[test]
+fn no_counter_or_capacity_is_overcommitted() {
+    check(1, Pool::Shared);
 }
 
 #[test]
 #[ignore = "long"]
 fn full_no_device_is_given_out_twice() {
-    (2..12).for_each(check);
+    (2..12).for_each(|seed| check(seed, Pool::Whole));
+}
+
+#[test]
+#[ignore = "long"]
+fn full_no_counter_or_capacity_is_overcommitted() {
+    for seed in 2..7 {
+        check(seed, Pool::Partitioned);
+        check(seed, Pool::Shared);
+    }
 }

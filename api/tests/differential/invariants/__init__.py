@@ -2,9 +2,9 @@
 
 from record import Record, State
 
-from invariants import budgets, pod_count, ready_pods, retained_claims
+from invariants import budgets, devices, pod_count, ready_pods, retained_claims
 
-OF_EACH_CHANGE = [retained_claims.check, ready_pods.check, budgets.check, pod_count.check]
+OF_EACH_CHANGE = [retained_claims.check, ready_pods.check, budgets.check, pod_count.check, devices.check]
 
 
 def breaches(record: Record) -> list[str]:
