@@ -4,6 +4,7 @@
 //! treat null as unset.
 
 mod container;
+mod features;
 mod fields;
 pub mod references;
 mod reported;
@@ -27,8 +28,9 @@ use crate::resources::ResourceList;
 use crate::toleration::Toleration;
 
 pub use container::*;
+pub use features::{Feature, FeatureSet, NodeDescription};
 pub use fields::Fields;
-pub use reported::merged_status;
+pub use reported::{FOREIGN_STATUS_FIELDS, merged_status};
 pub use resources::*;
 pub use scheduling::*;
 pub use security::*;
@@ -169,6 +171,22 @@ impl PodSpec {
     pub fn all_containers(&self) -> impl Iterator<Item = &Container> {
         let regular = self.init_containers.iter().chain(&self.containers);
         regular.chain(&self.ephemeral_containers)
+    }
+
+    /// The emptyDir volumes in memory, with their names.
+    pub fn memory_volumes(&self) -> impl Iterator<Item = (&str, &EmptyDir)> {
+        let volumes = self.volumes.iter();
+        volumes
+            .filter_map(|volume| Some((volume.name.as_str(), volume.empty_dir.as_ref()?)))
+            .filter(|(_, dir)| dir.is_in_memory())
+    }
+
+    /// Whether a volume in memory has another `sizeLimit` in `other`, a version of the same pod.
+    pub fn differs_in_volume_sizes(&self, other: &PodSpec) -> bool {
+        self.memory_volumes().any(|(name, own)| {
+            let mut others = other.memory_volumes();
+            others.any(|(other, dir)| other == name && dir.size_limit != own.size_limit)
+        })
     }
 }
 

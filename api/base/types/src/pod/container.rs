@@ -54,6 +54,16 @@ impl Container {
         self.own_restart_policy() == Some(RestartPolicy::Always)
     }
 
+    pub fn probes(&self) -> impl Iterator<Item = &Probe> {
+        [
+            &self.startup_probe,
+            &self.liveness_probe,
+            &self.readiness_probe,
+        ]
+        .into_iter()
+        .flatten()
+    }
+
     /// The action of the first restart rule that matches the exit code (KEP-5307).
     pub fn restart_action(&self, exit_code: i32) -> Option<&str> {
         let mut rules = self.restart_policy_rules.iter();
@@ -207,6 +217,8 @@ pub struct Probe {
 pub struct Lifecycle {
     pub post_start: Option<Hook>,
     pub pre_stop: Option<Hook>,
+    /// Such as `SIGUSR1`. Empty for the image's signal (KEP-4960).
+    pub stop_signal: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -222,6 +234,14 @@ pub struct Hook {
 pub struct Grpc {
     pub port: i32,
     pub service: String,
+    /// `TLS`, `Plaintext` or empty.
+    pub mode: String,
+}
+
+impl Grpc {
+    pub fn uses_tls(&self) -> bool {
+        self.mode == "TLS"
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -244,6 +264,15 @@ pub struct HttpGet {
     pub host: String,
     pub scheme: String,
     pub http_headers: Vec<HttpHeader>,
+    /// `HTTP1`, `HTTP2` or empty.
+    pub protocol: String,
+}
+
+impl HttpGet {
+    /// HTTP/2 without TLS, with prior knowledge. As in Kubernetes, this applies to probes and not to hooks.
+    pub fn uses_h2c(&self) -> bool {
+        self.protocol == "HTTP2"
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]

@@ -24,7 +24,9 @@ impl Fields {
             ("ports", ALL),
             ("image", ALL),
             ("restartPolicy", ALL),
+            ("restartPolicyRules", ALL),
         ]);
+        const SOURCE: Fields = Fields(&[("podCertificate", Fields(&[("keyType", ALL)]))]);
         const VOLUME: Fields = Fields(&[
             ("name", ALL),
             ("persistentVolumeClaim", ALL),
@@ -33,6 +35,7 @@ impl Fields {
             ("awsElasticBlockStore", ALL),
             ("iscsi", ALL),
             ("rbd", ALL),
+            ("projected", Fields(&[("sources", SOURCE)])),
         ]);
         const SPEC: Fields = Fields(&[
             ("containers", CONTAINER),

@@ -59,6 +59,11 @@ impl Volume {
             (None, None) => None,
         }
     }
+
+    /// The sources of a projected volume. Any other has none.
+    pub fn projections(&self) -> impl Iterator<Item = &ProjectedSource> {
+        self.projected.iter().flat_map(|it| &it.sources)
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -116,6 +121,14 @@ pub struct Disk {
 pub struct EmptyDir {
     pub medium: String,
     pub size_limit: Option<Quantity>,
+    /// The permission bits of the directory, with the sticky bit.
+    pub mode: Option<i64>,
+}
+
+impl EmptyDir {
+    pub fn is_in_memory(&self) -> bool {
+        self.medium == "Memory"
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -132,6 +145,7 @@ pub struct ConfigMapVolume {
     pub name: String,
     pub items: Vec<Item>,
     pub default_mode: Option<u32>,
+    pub default_user: Option<i64>,
     pub optional: bool,
 }
 
@@ -143,6 +157,7 @@ pub struct SecretVolume {
     pub secret_name: String,
     pub items: Vec<Item>,
     pub default_mode: Option<u32>,
+    pub default_user: Option<i64>,
     pub optional: bool,
 }
 
@@ -152,6 +167,7 @@ pub struct Item {
     pub key: String,
     pub path: String,
     pub mode: Option<u32>,
+    pub user: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -159,6 +175,7 @@ pub struct Item {
 pub struct Projected {
     pub sources: Vec<ProjectedSource>,
     pub default_mode: Option<u32>,
+    pub default_user: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -173,11 +190,24 @@ pub struct ProjectedSource {
     pub pod_certificate: Option<Value>,
 }
 
+impl ProjectedSource {
+    /// The owner that a token, a trust bundle or a certificate names for its files.
+    pub fn credential_user(&self) -> Option<i64> {
+        let credential = [
+            &self.service_account_token,
+            &self.cluster_trust_bundle,
+            &self.pod_certificate,
+        ];
+        credential.into_iter().flatten().next()?["user"].as_i64()
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct DownwardVolume {
     pub items: Vec<DownwardItem>,
     pub default_mode: Option<u32>,
+    pub default_user: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -187,4 +217,5 @@ pub struct DownwardItem {
     pub field_ref: Option<FieldRef>,
     pub resource_field_ref: Option<ResourceFieldRef>,
     pub mode: Option<u32>,
+    pub user: Option<i64>,
 }
