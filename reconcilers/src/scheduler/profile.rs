@@ -2,9 +2,9 @@
 
 use super::plugin::Plugin;
 use super::plugins::{
-    BalancedAllocation, DynamicResources, ImageLocality, InterPodAffinity, NodeAffinity, NodePorts,
-    NodeResourcesFit, NodeUnschedulable, NodeVolumeLimits, PodTopologySpread, TaintToleration,
-    VolumeBinding, VolumeRestrictions, VolumeZone,
+    BalancedAllocation, DynamicResources, ImageLocality, InterPodAffinity, NodeAffinity,
+    NodeDeclaredFeatures, NodePorts, NodeResourcesFit, NodeUnschedulable, NodeVolumeLimits,
+    PodTopologySpread, TaintToleration, VolumeBinding, VolumeRestrictions, VolumeZone,
 };
 use std::fmt;
 
@@ -38,6 +38,7 @@ impl Default for Profile {
             .with(DynamicResources::default(), 2)
             .with(BalancedAllocation, 1)
             .with(ImageLocality::default(), 1)
+            .with(NodeDeclaredFeatures, 0)
     }
 }
 

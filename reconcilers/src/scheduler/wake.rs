@@ -190,6 +190,7 @@ fn node_changed(delta: &Delta) -> bool {
             old.allocatable != new.allocatable
                 || old.unschedulable != new.unschedulable
                 || old.taints != new.taints
+                || old.features != new.features
         })
 }
 

@@ -54,7 +54,6 @@ fn warns_about_settings_without_effect() {
         [
             "leaderElection has no effect, because the scheduler is part of the server",
             "no profile is named default-scheduler, so pods without spec.schedulerName will stay pending",
-            "profiles[0]: the plugin NodeDeclaredFeatures is not implemented",
             "profiles[0]: disabling a plugin at preFilter has no effect unless it is also disabled at filter",
             "profiles[0]: SchedulingGates cannot be disabled, and stays enabled",
             "profiles[0]: the args of VolumeBinding have no effect",

@@ -45,7 +45,6 @@ const PLUGINS: &[(&str, &str)] = &[
     ("VolumeRestrictions", "preFilter filter"),
     ("VolumeZone", "preFilter filter"),
 ];
-const NOT_IMPLEMENTED: [&str; 1] = ["NodeDeclaredFeatures"];
 
 const POINTS: [&str; 13] = [
     "bind",
@@ -123,12 +122,6 @@ pub fn warnings(object: &Value) -> Vec<String> {
 
 fn profile_warnings(profile: &Profile) -> Vec<String> {
     let (plugins, mut warnings) = (&profile.plugins, Vec::new());
-    for name in NOT_IMPLEMENTED {
-        let mut enabled = plugins.0.values().flat_map(|set| &set.enabled);
-        if enabled.any(|entry| entry.name == name) {
-            warnings.push(format!("the plugin {name} is not implemented"));
-        }
-    }
     for (point, follows) in DEPENDENT_POINTS {
         let mut names = PLUGINS.iter().map(|(name, _)| *name);
         if names.any(|name| {
