@@ -5,8 +5,8 @@ use eventstore::Key;
 use kinds::kind::Checked;
 use serde_json::{Value, json};
 use types::error::StatusError;
-use types::json::{items, or_default, text};
-use types::pod::Pod;
+use types::json::{or_default, text};
+use types::pod::{FeatureSet, NodeDescription, Pod};
 use types::resources::{ResourceList, Resources};
 
 pub(super) struct PodResize;
@@ -24,17 +24,18 @@ impl Plugin for PodResize {
         _: &mut Effects,
     ) -> Checked<()> {
         let (spec, name) = (&pod["spec"], text(&pod["spec"]["nodeName"]));
-        let old = request.old.map(|old| &old["spec"]);
-        let Some(old) = old.filter(|old| !name.is_empty() && *old != spec) else {
+        let Some(old) = (request.old).filter(|old| !name.is_empty() && old["spec"] != *spec) else {
             return Ok(());
         };
         let node = cluster.get(&Key::node_object(name));
         let node = node.ok_or_else(|| request.forbidden(&format!("node {name:?} not found")))?;
         let node = node.to_value();
-        let declared = items(&node["status"]["declaredFeatures"]);
-        let missing =
-            required_features(old, spec).filter(|one| declared.iter().all(|own| own != one));
-        let missing = Vec::from_iter(missing).join(", ");
+
+        let unreadable = |error: serde_json::Error| StatusError::internal(&error.to_string());
+        let old = Pod::parse(old).map_err(unreadable)?;
+        let new = Pod::parse(pod).map_err(unreadable)?;
+        let needed = FeatureSet::needed_to_resize(&old.spec, &new.spec);
+        let missing = needed.without(NodeDescription::of(&node).features());
         if !missing.is_empty() {
             return Err(request.forbidden(&format!(
                 "pod update requires features {missing} which are not available on node {name:?}"
@@ -51,7 +52,7 @@ impl Plugin for PodResize {
                 format!("pod resize is only supported on linux nodes, node {name:?} is {os:?}");
             return refuse("UnsupportedPlatform", why);
         }
-        match shortages(pod, &node).map_err(|error| StatusError::internal(&error.to_string()))? {
+        match shortages(&new, &node).map_err(unreadable)? {
             none if none.is_empty() => Ok(()),
             shortages => refuse(
                 "NodeCapacity",
@@ -61,23 +62,9 @@ impl Plugin for PodResize {
     }
 }
 
-fn required_features(old: &Value, new: &Value) -> impl Iterator<Item = &'static str> + use<> {
-    let mut init = items(&old["initContainers"])
-        .iter()
-        .zip(items(&new["initContainers"]));
-    let resizes_init = init
-        .any(|(old, new)| old["restartPolicy"] != "Always" && old["resources"] != new["resources"]);
-    let resizes_pod = old["resources"] != new["resources"];
-    let features = [
-        resizes_pod.then_some("InPlacePodLevelResourcesVerticalScaling"),
-        resizes_init.then_some("InPlacePodVerticalScalingInitContainers"),
-    ];
-    features.into_iter().flatten()
-}
-
 /// Where the pod alone asks for more than the node has.
-fn shortages(pod: &Value, node: &Value) -> serde_json::Result<String> {
-    let requests = Pod::parse(pod)?.spec.requests();
+fn shortages(pod: &Pod, node: &Value) -> serde_json::Result<String> {
+    let requests = pod.spec.requests();
     let allocatable: ResourceList = or_default(&node["status"]["allocatable"])?;
     let allocatable = Resources::from(&allocatable);
     let shortages = ["cpu", "memory"].into_iter().filter_map(|name| {

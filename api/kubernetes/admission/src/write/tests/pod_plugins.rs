@@ -53,6 +53,9 @@ fn a_resize_must_suit_the_node() {
             &list[..4]
         )
     };
+    let volume = |size: &str| {
+        format!("{{volumes: [{{name: v, emptyDir: {{medium: Memory, sizeLimit: {size}}}}}]}}")
+    };
     let feature = "InPlacePodVerticalScalingInitContainers";
     let declared = format!("{{status: {{declaredFeatures: [{feature}]}}}}");
     let undeclared =
@@ -65,6 +68,8 @@ fn a_resize_must_suit_the_node() {
         ("{metadata: {name: other}}", cpu("containers", 2), "node \"n\" not found"),
         ("{}", cpu("initContainers", 2), &undeclared),
         (&declared, cpu("initContainers", 2), ""),
+        (&declared, volume("2Mi"), "pod update requires features InPlacePodVerticalScalingMemoryBackedVolumes which are not available on node \"n\""),
+        ("{status: {declaredFeatures: [InPlacePodVerticalScalingMemoryBackedVolumes]}}", volume("2Mi"), ""),
     ];
     for (node, resize, expected) in rows {
         let mut cluster = Cluster::new(Origin::Client);
@@ -77,7 +82,9 @@ fn a_resize_must_suit_the_node() {
             &node,
         );
         let pod = patched(&yaml(&cpu("containers", 1)), &cpu("initContainers", 1));
-        let pod = json!({"spec": patched(&pod, "{nodeName: 'n'}")});
+        let pod = patched(&pod, &volume("1Mi"));
+        let pod =
+            json!({"spec": patched(&pod, "{nodeName: 'n', automountServiceAccountToken: false}")});
         cluster.create("pods", "p", &pod.to_string()).unwrap();
         assert_eq!(
             update(&cluster, Subresource::Resize, &resize),

@@ -1,12 +1,14 @@
-//! The `resize` subresource: changes the CPU and memory of a pod, within its QoS class.
+//! The `resize` subresource: changes the CPU and memory of a pod within its QoS class, and the sizes of its volumes in memory.
 
+use super::pod_level;
 use super::update::{is_static, with_spec};
 use crate::kind::{Checked, Context, Kind};
 use crate::resources::checks::Findings;
-use crate::resources::strategy::refuse;
+use crate::resources::strategy::{added_client_errors, refuse};
 use serde_json::Value;
-use types::json::{entries, items, take_from};
+use types::json::{entries, items, object_at, take_from};
 use types::pod::QosClass;
+use types::quantity::Quantity;
 
 const LISTS: [&str; 2] = ["containers", "initContainers"];
 
@@ -14,11 +16,13 @@ pub(super) fn update(
     kind: &Kind,
     old: &Value,
     new: &mut Value,
-    _: &Context,
+    context: &Context,
 ) -> Checked<Vec<String>> {
     refuse(kind, old, check_order(&old["spec"], &new["spec"]).0)?;
-    let spec = resized(&old["spec"], &new["spec"]);
+    let mut spec = resized(&old["spec"], &new["spec"]);
+    pod_level::complete_resized(&old["spec"], &mut spec, context);
     let mut found = with_spec(old, new, spec);
+    found.extend(added_client_errors(kind, old, new, context));
     let (before, after) = (&old["spec"], &new["spec"]);
     if is_static(old) {
         found.forbidden("[]", "static pods cannot be resized");
@@ -32,12 +36,6 @@ pub(super) fn update(
             old["status"]["qosClass"].clone(),
             "Pod QOS Class may not change as a result of resizing",
         );
-    }
-    // A node that can resize reports the resources of its running containers.
-    let mut statuses = items(&old["status"]["containerStatuses"]).iter();
-    let running = statuses.find(|status| !status["state"]["running"].is_null());
-    if running.is_some_and(|status| status["resources"].is_null()) {
-        found.forbidden("spec", "Pod running on node without support for resize");
     }
     validate_pod_level(&before["resources"], &after["resources"], &mut found);
     for list in LISTS {
@@ -54,6 +52,12 @@ pub(super) fn update(
                 &mut found,
             );
         }
+    }
+    let (stored, sent) = (items(&before["volumes"]), items(&after["volumes"]));
+    validate_size_limits(stored, sent, &mut found);
+    // As in Kubernetes, other changes of the volumes are reported only if nothing else is wrong.
+    if found.0.is_empty() {
+        validate_volumes(stored, sent, &mut found);
     }
     refuse(kind, new, found.0)?;
     Ok(Vec::new())
@@ -80,10 +84,14 @@ fn check_order(old: &Value, new: &Value) -> Findings {
     found
 }
 
-/// The stored spec with the resources and resize policies that were sent.
+/// The stored spec with the resources, resize policies and volumes that were sent.
 fn resized(stored: &Value, sent: &Value) -> Value {
     let mut spec = stored.clone();
-    take_from(sent, &mut spec, "resources");
+    // A client that does not know pod-level resources leaves them out.
+    if !sent["resources"].is_null() {
+        take_from(sent, &mut spec, "resources");
+    }
+    take_from(sent, &mut spec, "volumes");
     for list in LISTS {
         let containers = spec.get_mut(list).and_then(Value::as_array_mut);
         for (container, sent) in containers.into_iter().flatten().zip(items(&sent[list])) {
@@ -113,9 +121,6 @@ fn changes_others(old: &Value, new: &Value) -> bool {
 }
 
 fn validate_pod_level(old: &Value, new: &Value, found: &mut Findings) {
-    if !old.is_null() && new.is_null() {
-        return found.forbidden("spec.resources", "pod-level resources cannot be removed");
-    }
     for list in shrunk(old, new) {
         found.forbidden(
             format!("spec.resources.{list}"),
@@ -157,6 +162,55 @@ fn validate_container(old: &Value, new: &Value, is_init: bool, path: &str, found
     }
 }
 
+fn validate_size_limits(old: &[Value], new: &[Value], found: &mut Findings) {
+    if old.len() != new.len() {
+        return;
+    }
+
+    let limit = |dir: &Value| Quantity::from_json(&dir["sizeLimit"]);
+    for (index, (old, new)) in old.iter().zip(new).enumerate() {
+        let (before, after) = (&old["emptyDir"], &new["emptyDir"]);
+        let is_same_volume = old["name"] == new["name"] && before.is_object() && after.is_object();
+        if is_same_volume && after["medium"] != "Memory" && limit(before) != limit(after) {
+            found.forbidden(
+                format!("spec.volumes[{index}].emptyDir.sizeLimit"),
+                "sizeLimit is only mutable for memory-backed emptyDir volumes",
+            );
+        }
+    }
+}
+
+/// Refuses every change but that of a `sizeLimit`.
+fn validate_volumes(old: &[Value], new: &[Value], found: &mut Findings) {
+    if old.len() != new.len() {
+        return found.forbidden(
+            "spec.volumes",
+            "volumes may not be added or removed on resize",
+        );
+    }
+
+    let without_limit = |volume: &Value| {
+        let mut volume = volume.clone();
+        if let Some(dir) = object_at(&mut volume, "emptyDir") {
+            dir.shift_remove("sizeLimit");
+        }
+        volume
+    };
+    for (index, (old, new)) in old.iter().zip(new).enumerate() {
+        if old["name"] != new["name"] {
+            found.forbidden(
+                format!("spec.volumes[{index}].name"),
+                "volumes may not be renamed or reordered on resize",
+            );
+        } else if without_limit(old) != without_limit(new) {
+            found.forbidden(
+                format!("spec.volumes[{index}]"),
+                "only sizeLimit of memory-backed emptyDir volumes is mutable on resize",
+            );
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -164,6 +218,19 @@ mod tests {
     use crate::resources::core::pod::KIND;
     use crate::testing::template;
     use serde_json::json;
+
+    fn by_client(
+        kind: &Kind,
+        old: &Value,
+        new: &mut Value,
+        context: &Context,
+    ) -> Checked<Vec<String>> {
+        let context = Context {
+            client_rules: Some(crate::resources::client_rules::validate),
+            ..context.clone()
+        };
+        update(kind, old, new, &context)
+    }
 
     #[test]
     fn only_cpu_and_memory_change_within_the_class() {
@@ -193,13 +260,62 @@ mod tests {
             &old,
             r#"{"status": {"containerStatuses": [{"name": "c", "state": {"running": {}}}]}}"#,
         );
+        cases.check_updates(update, &running, &[(&larger, &[])]);
+    }
+
+    #[test]
+    fn pod_level_resources_that_are_left_out_stay() {
+        let cases = Cases::new(&KIND, template("Always"));
+        let old = cases.created(r#"{"spec": {"resources": {"requests": {"cpu": "1"}}}}"#);
+        let resized = cases.updated(update, &old, r#"{"spec": {"resources": null}}"#);
+        assert_eq!(resized["spec"], old["spec"]);
+    }
+
+    #[test]
+    fn of_the_volumes_only_the_size_limit_in_memory_changes() {
+        let cases = Cases::new(&KIND, template("Always"));
+        let with = |memory: Value, disk: &str| {
+            let disk = json!({"name": "disk", "emptyDir": {"sizeLimit": disk}});
+            json!({"spec": {"volumes": [{"name": "fast", "emptyDir": memory}, disk]}}).to_string()
+        };
+        let memory = |limit: Value| json!({"medium": "Memory", "sizeLimit": limit});
+        let old = cases.created(&with(memory(json!("1Mi")), "1Ki"));
+
+        let larger = with(memory(json!("2Mi")), "1Ki");
+        let resized = cases.updated(update, &old, &larger);
+        assert_eq!(
+            resized["spec"]["volumes"][0]["emptyDir"]["sizeLimit"],
+            "2Mi"
+        );
+        assert_eq!(resized["metadata"]["generation"], 2);
+
         cases.check_updates(
-            update,
-            &running,
-            &[(
-                &larger,
-                &["spec: Forbidden: Pod running on node without support"],
-            )],
+            by_client,
+            &old,
+            &[
+                (&with(json!({"medium": "Memory"}), "1Ki"), &[]),
+                (&with(memory(json!("0")), "1024"), &[]),
+                (
+                    &with(memory(json!("-1")), "1Ki"),
+                    &["spec.volumes[0].emptyDir.sizeLimit: "],
+                ),
+                (
+                    &with(memory(json!("1Mi")), "2Ki"),
+                    &["spec.volumes[1].emptyDir.sizeLimit: Forbidden: sizeLimit is only mutable"],
+                ),
+                (
+                    &with(json!({"sizeLimit": "1Mi"}), "1Ki"),
+                    &["spec.volumes[0]: Forbidden: only sizeLimit"],
+                ),
+                (
+                    &larger.replace("fast", "other"),
+                    &["spec.volumes[0].name: Forbidden"],
+                ),
+                (
+                    r#"{"spec": {"volumes": null}}"#,
+                    &["spec.volumes: Forbidden: volumes may not be added or removed"],
+                ),
+            ],
         );
     }
 }
