@@ -7,17 +7,11 @@ use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs, UdpSocket};
 
 use serde_json::{Value, json};
 use types::conditions::{Condition, status_of};
+use types::pod::FeatureSet;
 
 use crate::resources::NodeResources;
 use crate::resources::pressure::{Pressure, Pressures};
 use crate::{CloudConfig, Timestamp, rfc3339};
-
-/// The API and the scheduler keep pods and resizes that need one of these from a node that does not declare it (KEP-5328). Sorted.
-const DECLARED_FEATURES: [&str; 3] = [
-    "InPlacePodLevelResourcesVerticalScaling",
-    "InPlacePodVerticalScalingInitContainers",
-    "RestartAllContainersOnContainerExits",
-];
 
 /// What of a node does not change while the agent runs.
 #[derive(Debug, Clone)]
@@ -119,7 +113,7 @@ impl Machine {
                 {"type": "InternalIP", "address": self.ip},
                 {"type": "Hostname", "address": self.name},
             ],
-            "declaredFeatures": DECLARED_FEATURES,
+            "declaredFeatures": FeatureSet::declared_by_agent().names(),
             "daemonEndpoints": {"kubeletEndpoint": {"Port": self.port}},
             "nodeInfo": {
                 "machineID": line("/etc/machine-id"),
@@ -280,6 +274,10 @@ mod tests {
         for name in ["cpu", "memory", "ephemeral-storage", "pods"] {
             assert!(offered.get(name) > 0, "{name}: {status}");
         }
+        let node = machine.object(&status);
+        let features = types::pod::NodeDescription::of(&node).features();
+        assert!(features.applies_all_fields(), "{features}");
+        assert!(features.contains(types::pod::Feature::MemoryVolumeResize));
         let ready = |status: &Value| {
             let ready = status["conditions"]
                 .as_array()

@@ -20,7 +20,6 @@ use types::pod::{Container, Probe};
 use crate::instruments::ProbeCounts;
 use crate::pods::plan::Verdict;
 use crate::runtime::ContainerRuntime;
-pub(crate) use http_get::encrypted;
 use request::Response;
 pub use request::run_hook;
 

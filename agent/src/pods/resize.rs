@@ -1,14 +1,15 @@
 //! The state of an in-place resize (KEP-1287). Pure.
 //!
 //! Resources are requested in the spec, then allocated by the node, then applied to the cgroups. The pod's status records the last
-//! two, and a new agent reads them from there.
+//! two, and a new agent reads them from there. The `sizeLimit` of a volume in memory counts as a resource, but has no status.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use types::json::items;
+use types::json::{ensure_list, items};
 use types::pod::{Container, Pod, ResourceRequirements};
+use types::quantity::Quantity;
 use types::resources::ResourceList;
 
 use crate::Timestamp;
@@ -60,7 +61,7 @@ impl Applied {
         }
     }
 
-    pub fn limit(&self, name: &str) -> Option<&types::quantity::Quantity> {
+    pub fn limit(&self, name: &str) -> Option<&Quantity> {
         self.own.limits.get(name).or(self.pod_limits.get(name))
     }
 
@@ -155,7 +156,7 @@ fn all_resources(pod: &Pod) -> impl Iterator<Item = &ResourceRequirements> {
 
 /// Compares two versions of one pod.
 pub fn same_resources(one: &Pod, other: &Pod) -> bool {
-    all_resources(one).eq(all_resources(other))
+    all_resources(one).eq(all_resources(other)) && !one.spec.differs_in_volume_sizes(&other.spec)
 }
 
 /// `pod` with the resources of another of its versions.
@@ -168,7 +169,17 @@ pub fn with_resources_of(pod: &Pod, other: &Pod) -> Pod {
         }
     }
     spec.resources = other.spec.resources.clone();
+    for (name, dir) in other.spec.memory_volumes() {
+        set_size_limit(&mut pod, name, dir.size_limit.clone());
+    }
     pod
+}
+
+pub fn set_size_limit(pod: &mut Pod, volume: &str, limit: Option<Quantity>) {
+    let found = pod.spec.volumes.iter_mut().find(|it| it.name == volume);
+    if let Some(dir) = found.and_then(|it| it.empty_dir.as_mut()) {
+        dir.size_limit = limit;
+    }
 }
 
 pub fn list_json(list: &ResourceList) -> Value {
@@ -205,6 +216,13 @@ pub fn event_message(
     for (field, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
         let describe = |one: &Container| json!({"name": one.name, "resources": resources_json(&one.resources)});
         summary[field] = list.iter().map(describe).collect();
+    }
+    for (name, dir) in pod.spec.memory_volumes() {
+        let mut volume = json!({"name": name, "emptyDir": {"medium": dir.medium}});
+        if let Some(limit) = &dir.size_limit {
+            volume["emptyDir"]["sizeLimit"] = json!(limit.to_string());
+        }
+        ensure_list(&mut summary["volumes"]).push(volume);
     }
     summary["generation"] = json!(generation.unwrap_or(0));
     if let Some(error) = error {
@@ -257,6 +275,28 @@ mod tests {
         );
         assert!(!same_resources(&old, &new));
         assert!(same_resources(&old, &with_resources_of(&new, &old)));
+    }
+
+    #[test]
+    fn the_size_of_a_volume_in_memory_waits_for_its_allocation() {
+        let with = |volumes: &[(&str, &str)]| {
+            let volume = |(name, limit): &(&str, &str)| json!({"name": name, "emptyDir": {"medium": "Memory", "sizeLimit": limit}});
+            let volumes = Vec::from_iter(volumes.iter().map(volume));
+            Pod::parse(&json!({"spec": {"volumes": volumes}})).unwrap()
+        };
+        let old = with(&[("b", "1Mi")]);
+        // An ephemeral container is the first to use the volume `a`.
+        let (debugged, resized) = (
+            with(&[("a", "3Mi"), ("b", "1Mi")]),
+            with(&[("a", "3Mi"), ("b", "2Mi")]),
+        );
+
+        assert!(same_resources(&debugged, &old) && !same_resources(&resized, &old));
+        assert_eq!(with_resources_of(&resized, &old), debugged);
+        assert_eq!(
+            event_message("started", &old, Some(2), None),
+            r#"Pod resize started: {"volumes":[{"name":"b","emptyDir":{"medium":"Memory","sizeLimit":"1Mi"}}],"generation":2}"#
+        );
     }
 
     #[test]

@@ -20,6 +20,8 @@ pub struct Host<'a> {
     /// The scheme of container IDs.
     pub runtime: &'a str,
     pub mounts: crate::storage::volumes::MountSupport,
+    /// The server has said that it stores a container's `stopSignal`.
+    pub stop_signals: bool,
 }
 
 /// The inputs of one status.

@@ -9,6 +9,7 @@ mod context;
 mod events;
 mod eviction;
 mod handle;
+mod ignored_fields;
 mod limits;
 mod observe;
 mod pod_cgroup;
@@ -59,6 +60,7 @@ pub fn spawn(
 
 /// Starts a pod's worker. The task ends when nothing of the pod is left.
 pub fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::JoinHandle<()>) {
+    allocation::take_mounted_sizes(&context, &handle);
     let pod = handle.allocated();
     let (findings, found) = mpsc::channel(probes::VERDICT_QUEUE);
     let uid = pod.metadata.uid.clone();
@@ -78,6 +80,8 @@ pub fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task:
             resize: Resize::reported(&pod),
             ..Memory::default()
         },
+        ignores_new_fields: dirs.predates_new_fields(),
+        has_warned_of_ignored_fields: false,
         dirs,
         requested: handle.pod(),
         terminating: CancellationToken::new(),
@@ -122,6 +126,9 @@ struct Worker {
     probers: BTreeMap<String, probing::ProbeTask>,
     probe_counts: Arc<ProbeCounts>,
     has_warned_of_se_linux: bool,
+    /// An earlier release set up the pod: see `ignored_fields`.
+    ignores_new_fields: bool,
+    has_warned_of_ignored_fields: bool,
     storage_watch: Option<AbortHandle>,
     tokens: watch::Sender<PodTokens>,
     token_refresh: Option<AbortHandle>,
@@ -238,6 +245,7 @@ impl Worker {
             let end = since + chrono::TimeDelta::seconds(i64::from(grace_s));
             self.handle.lock().grace_ends = Some(end);
         }
+        self.drop_ignored_fields();
         if refresh {
             // What was missing may have come: try again now. The problem stays until it is known to be solved, for it is in the status.
             let problems = self.memory.problems.values_mut();

@@ -122,6 +122,7 @@ pub fn container(
         stdin: spec.stdin,
         stdin_once: spec.stdin_once,
         tty: spec.tty,
+        stop_signal: stop_signal::to_cri(&spec.lifecycle.stop_signal).into(),
         linux: Some(cri::LinuxContainerConfig {
             resources: Some(node.resources.for_container(pod, spec)),
             security_context: Some(security::container(

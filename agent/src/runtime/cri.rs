@@ -97,6 +97,7 @@ impl CriRuntime {
                 cri::ContainerState::ContainerExited => State::Exited,
                 cri::ContainerState::ContainerUnknown => State::Unknown,
             },
+            stop_signal: stop_signal::from_cri(status.stop_signal()),
             spec_hash: annotation(ANNOTATION_HASH),
             backoff_s: annotation(ANNOTATION_BACKOFF).parse().unwrap_or(0),
             image: status.image.map_or_default(|image| image.image),

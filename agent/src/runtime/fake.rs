@@ -27,6 +27,7 @@ struct Inner {
     exit_codes: BTreeMap<String, Result<i32, RuntimeError>>,
     stats: Vec<ContainerStats>,
     refuses_reopen: bool,
+    ignores_stop_signals: bool,
     stored: Vec<StoredImage>,
     /// By uid.
     names: BTreeMap<String, PodSummary>,
@@ -87,6 +88,10 @@ impl FakeRuntime {
 
     pub fn set_stats(&self, stats: Vec<ContainerStats>) {
         self.inner.lock().unwrap().stats = stats;
+    }
+
+    pub fn ignore_stop_signals(&self) {
+        self.inner.lock().unwrap().ignores_stop_signals = true;
     }
 
     pub fn refuse_reopen(&self, refuse: bool) {
@@ -243,6 +248,8 @@ impl ContainerRuntime for FakeRuntime {
     ) -> Result<String, RuntimeError> {
         let mut inner = self.inner.lock().unwrap();
         inner.next += 1;
+        let stop_signal = stop_signal::from_cri(config.stop_signal());
+        let stop_signal = stop_signal.filter(|_| !inner.ignores_stop_signals);
         let metadata = config.metadata.unwrap();
         let id = format!("{}-{}", metadata.name, metadata.attempt);
         inner.calls.push(format!("create {id}"));
@@ -268,6 +275,7 @@ impl ContainerRuntime for FakeRuntime {
             finished_at: None,
             exit_code: 0,
             user: None,
+            stop_signal,
             reason: String::new(),
             message: String::new(),
         };

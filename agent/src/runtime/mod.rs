@@ -15,6 +15,7 @@ pub mod isolation;
 pub mod logs;
 pub mod observed;
 pub mod options;
+pub mod stop_signal;
 pub mod sysctls;
 pub mod unsupported;
 
@@ -182,7 +183,7 @@ pub trait ContainerRuntime: Send + Sync {
         sandbox: PodSandboxConfig,
     ) -> Result<String, RuntimeError>;
     async fn start_container(&self, id: &str) -> Result<(), RuntimeError>;
-    /// SIGTERM (or the image's own signal), and SIGKILL after the grace; returns when it has ended.
+    /// The container's stop signal, and SIGKILL after the grace; returns when it has ended.
     async fn stop_container(&self, id: &str, grace_s: u32) -> Result<(), RuntimeError>;
     /// Waits, for a few seconds at most, until the calls of [`Self::stop_container`] can be cancelled without losing a signal.
     async fn wait_for_stop_signals(&self);

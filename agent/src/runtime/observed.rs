@@ -43,6 +43,8 @@ pub struct Container {
     pub message: String,
     /// `user` of its status, if the runtime reports it.
     pub user: Option<serde_json::Value>,
+    /// The signal that stops it, such as `SIGTERM`, if the runtime reports it.
+    pub stop_signal: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

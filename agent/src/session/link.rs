@@ -243,6 +243,9 @@ impl Link<'_> {
             Some(Err(error)) => return Err(error.to_string()),
             Some(Ok(message)) => message,
         };
+        if let Some(takes) = takes_stop_signals(&message) {
+            self.outbox.set_takes_stop_signals(takes);
+        }
         let command = match self.session.receive(message) {
             Ok(Some(command)) => command,
             Ok(None) => return Ok(()),
@@ -277,6 +280,17 @@ async fn send(up: &mpsc::Sender<AgentMessage>, kind: Kind, patience: Duration) -
     match timeout(patience, up.send(AgentMessage { kind: Some(kind) })).await {
         Ok(Ok(())) => Ok(()),
         _ => Err(()),
+    }
+}
+
+/// `None` if the message does not say.
+fn takes_stop_signals(message: &proto::ServerMessage) -> Option<bool> {
+    use proto::server_message::Kind::{HeartbeatAck, Welcome};
+
+    match message.kind.as_ref()? {
+        Welcome(welcome) => Some(welcome.takes_stop_signals),
+        HeartbeatAck(ack) => Some(ack.takes_stop_signals),
+        _ => None,
     }
 }
 

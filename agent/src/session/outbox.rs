@@ -45,6 +45,7 @@ struct Inner {
     /// Sent once, because it belongs to one session.
     unassigned: Option<proto::UnassignedPods>,
     needs_snapshot: bool,
+    takes_stop_signals: bool,
 }
 
 struct PodReport {
@@ -200,6 +201,15 @@ impl Outbox {
     pub fn usage(&self, usage: proto::Usage) {
         self.lock().usage = Some(usage);
         self.ready.notify_one();
+    }
+
+    pub fn set_takes_stop_signals(&self, takes: bool) {
+        self.lock().takes_stop_signals = takes;
+    }
+
+    /// Whether the last server has said that a container's status may have `stopSignal`.
+    pub fn takes_stop_signals(&self) -> bool {
+        self.lock().takes_stop_signals
     }
 
     /// 0 if the server takes no usage reports.

@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 use types::certificates::PATH_FIELDS;
 use types::json::text;
-use types::pod::{Pod, Volume};
+use types::pod::{Pod, ProjectedSource};
 
 use crate::proto::{Token, TokenKeys, TokenRequest};
 use crate::session::dial::Dialer;
@@ -48,31 +48,31 @@ pub enum TokenSource {
 
 impl TokenSource {
     /// Each with the path of its file.
-    pub fn of(volume: &Volume) -> impl Iterator<Item = (&str, Self)> {
-        let sources = volume.projected.iter().flat_map(|it| &it.sources);
-        sources.flat_map(|source| {
-            let token = source.service_account_token.iter().map(|it| {
-                (
-                    text(&it["path"]),
-                    Self::Account(
-                        text(&it["audience"]).to_owned(),
-                        it["expirationSeconds"]
-                            .as_i64()
-                            .unwrap_or(DEFAULT_LIFETIME_S),
-                    ),
-                )
-            });
-            let paths = source
-                .pod_certificate
-                .iter()
-                .flat_map(|it| PATH_FIELDS.map(|field| &it[field]))
-                .chain(source.cluster_trust_bundle.iter().map(|it| &it["path"]));
-            token.chain(
-                paths
-                    .filter_map(Value::as_str)
-                    .map(|path| (path, Self::pem(&volume.name, path))),
+    pub fn of<'a>(
+        volume: &'a str,
+        source: &'a ProjectedSource,
+    ) -> impl Iterator<Item = (&'a str, Self)> {
+        let token = source.service_account_token.iter().map(|it| {
+            (
+                text(&it["path"]),
+                Self::Account(
+                    text(&it["audience"]).to_owned(),
+                    it["expirationSeconds"]
+                        .as_i64()
+                        .unwrap_or(DEFAULT_LIFETIME_S),
+                ),
             )
-        })
+        });
+        let paths = source
+            .pod_certificate
+            .iter()
+            .flat_map(|it| PATH_FIELDS.map(|field| &it[field]))
+            .chain(source.cluster_trust_bundle.iter().map(|it| &it["path"]));
+        token.chain(
+            paths
+                .filter_map(Value::as_str)
+                .map(move |path| (path, Self::pem(volume, path))),
+        )
     }
 
     fn pem(volume: &str, path: &str) -> Self {
@@ -83,7 +83,10 @@ impl TokenSource {
     }
 
     pub fn all(pod: &Pod) -> BTreeSet<Self> {
-        let sources = pod.spec.volumes.iter().flat_map(Self::of);
+        let sources = pod.spec.volumes.iter().flat_map(|volume| {
+            let parts = volume.projections();
+            parts.flat_map(move |part| Self::of(&volume.name, part))
+        });
         sources.map(|(_, source)| source).collect()
     }
 }

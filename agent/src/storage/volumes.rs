@@ -17,6 +17,7 @@ mod image;
 mod kept;
 mod kubelet_layout;
 mod local;
+pub mod memory;
 mod mount_table;
 mod ownership;
 mod prepared;
@@ -75,6 +76,10 @@ pub enum VolumeError {
     Invalid(String),
     #[error("{0} failed: {1}")]
     Program(String, String),
+    #[error(
+        "failed to resize volume {name}: its files take {used} bytes, more than the new size of {size}"
+    )]
+    TooFull { name: String, used: u64, size: u64 },
     #[error("path {0:?} is outside its volume")]
     Escapes(String),
     #[error("{path}: {error}")]
@@ -120,9 +125,32 @@ impl PodDirs {
         self.root.join("limits-enforced")
     }
 
+    /// Whether an earlier release set up the pod, and ignored the fields that Kubernetes 1.38 has enabled.
+    pub fn predates_new_fields(&self) -> bool {
+        self.containers().exists() && !self.new_fields_marker().exists()
+    }
+
+    fn new_fields_marker(&self) -> PathBuf {
+        self.root.join("fields-1.38")
+    }
+
+    /// Every release creates it before the pod's first volume.
+    fn containers(&self) -> PathBuf {
+        self.root.join("containers")
+    }
+
+    fn create(&self) -> io::Result<()> {
+        if self.containers().exists() {
+            return Ok(());
+        }
+
+        fs::create_dir_all(&self.root)?;
+        fs::write(self.new_fields_marker(), "")?;
+        fs::create_dir_all(self.containers())
+    }
+
     pub fn termination(&self, container: &str, attempt: u32) -> PathBuf {
-        self.root
-            .join("containers")
+        self.containers()
             .join(format!("{container}-{attempt}.termination"))
     }
 }
@@ -145,7 +173,7 @@ pub fn prepare(
     if let Some(pods) = dirs.root.parent() {
         create_private_dir(pods).map_err(at(pods))?;
     }
-    fs::create_dir_all(dirs.root.join("containers")).map_err(at(&dirs.root))?;
+    dirs.create().map_err(at(&dirs.root))?;
     let (mut outcome, mut budget) = (Ok(()), FileBudget::default());
     let mut inner = usage::inner_mount_points(downward.pod);
     for volume in &downward.pod.spec.volumes {
@@ -191,10 +219,10 @@ fn prepare_one(
     }
     let mut files = sources::files(volume, objects, downward, budget)?
         .ok_or_else(|| VolumeError::Unsupported(volume.name.clone()))?;
-    let Some(owners) = token_files::add(volume, downward.pod, tokens, &dir, in_use, &mut files)?
-    else {
+    let added = token_files::add(volume, downward.pod, tokens, &dir, in_use, &mut files)?;
+    if added == token_files::Outcome::KeepVolume {
         return Ok(());
-    };
+    }
     fs::create_dir_all(&dir).map_err(at(&dir))?;
     if volume.config_map.is_none() {
         keep_in_memory(&dir, in_use).map_err(at(&dir))?;
@@ -207,7 +235,7 @@ fn prepare_one(
         budget.charge(&point.to_string_lossy(), &[])?;
         atomic::create_mount_point(&dir, point, fs_group).map_err(at(&dir))?;
     }
-    atomic::write_owned(&dir, &files, &owners, fs_group).map_err(at(&dir))
+    atomic::write(&dir, &files, fs_group).map_err(at(&dir))
 }
 
 /// Mounts a tmpfs on `dir`, so that Secrets never reach the disk.

@@ -5,6 +5,7 @@
 
 mod daemon;
 mod endpoint;
+mod fields;
 mod isolation;
 mod limits;
 mod node;

@@ -91,6 +91,7 @@ impl Server {
                     epoch,
                     cluster_id: "test".into(),
                     revision,
+                    takes_stop_signals: true,
                     ..Default::default()
                 }));
                 for (resource, name, object) in &state.objects {
@@ -106,6 +107,7 @@ impl Server {
             }
             Up::Heartbeat(_) => say(Down::HeartbeatAck(proto::HeartbeatAck {
                 revision: state.revision,
+                takes_stop_signals: true,
             })),
             Up::PodStatus(report) => {
                 let status: Value = serde_json::from_slice(&report.status).unwrap();
@@ -174,6 +176,16 @@ impl Server {
             revision
         };
         self.say(assigned(&pod, revision));
+    }
+
+    /// Changes a pod's spec, and returns its new generation.
+    pub fn change(&self, uid: &str, edit: impl FnOnce(&mut Value)) -> i64 {
+        let mut pod = self.0.lock().unwrap().pods[uid].0.clone();
+        edit(&mut pod["spec"]);
+        let generation = pod["metadata"]["generation"].as_i64().unwrap_or(1) + 1;
+        pod["metadata"]["generation"] = json!(generation);
+        self.set(pod);
+        generation
     }
 
     /// As `kubectl delete` does it: the object gets a deletionTimestamp, and goes when the agent says so.

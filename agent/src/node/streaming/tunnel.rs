@@ -15,7 +15,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{StreamError, view};
 use crate::node::monitoring::{self, Monitor};
-use crate::pods::probes::encrypted;
 use crate::pods::worker::NodeContext;
 use crate::proto::tunnel_request::Target;
 use crate::proto::{
@@ -24,6 +23,7 @@ use crate::proto::{
 use crate::runtime::StreamRequest;
 use crate::runtime::observed::{Observed, Sandbox, State};
 use crate::session::dial::Uplink;
+use crate::unverified_tls;
 
 /// For the runtime's answers and the connection together, and again for the `Tunnel` call.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -168,7 +168,9 @@ async fn connect_to(noun: &str, address: &str, to: PodPort) -> Result<Backend, S
         let stream = TcpStream::connect((address, port)).await?;
         stream.set_nodelay(true)?;
         std::io::Result::Ok(if to.tls {
-            Backend::PodOverTls(Box::new(encrypted(stream, address).await?))
+            Backend::PodOverTls(Box::new(
+                unverified_tls::connect(stream, address, &[]).await?,
+            ))
         } else {
             Backend::Pod(stream)
         })

@@ -13,6 +13,7 @@ use crate::pods::status::Host;
 use crate::runtime::observed::spec_hash;
 
 const HOST: Host<'static> = Host {
+    stop_signals: true,
     ip: "192.0.2.1",
     runtime: "containerd",
     mounts: crate::storage::volumes::MountSupport {
@@ -75,6 +76,7 @@ pub(crate) fn observed(pod: &Pod, text: &str) -> Observed {
             attempt: attempt.parse().unwrap(),
             state: kind,
             user: None,
+            stop_signal: None,
             spec_hash: pod.container(name).map_or_default(spec_hash),
             backoff_s: backoff.parse().unwrap(),
             image: "i".into(),

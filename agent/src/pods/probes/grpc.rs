@@ -1,15 +1,20 @@
-//! Calls `grpc.health.v1.Health/Check` without TLS, for a gRPC probe.
+//! Calls `grpc.health.v1.Health/Check` for a gRPC probe. With TLS, the certificate is not verified, as in Kubernetes.
 
 use std::time::Duration;
 
-use http::uri::PathAndQuery;
+use http::uri::{PathAndQuery, Uri};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
+use tower::service_fn;
+use types::pod;
 
 use super::http_get::user_agent;
+use crate::unverified_tls;
 
 /// `ServingStatus`, by number.
 const STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
@@ -27,9 +32,9 @@ struct HealthCheckResponse {
 }
 
 /// The error is the message of the failed probe.
-pub(super) async fn check(address: &str, service: &str, limit: Duration) -> Result<(), String> {
+pub(super) async fn check(address: &str, probe: &pod::Grpc, limit: Duration) -> Result<(), String> {
     let deadline = Instant::now() + limit;
-    let channel = match timeout_at(deadline, connect(address)).await {
+    let channel = match timeout_at(deadline, connect(address, probe.uses_tls())).await {
         Ok(Ok(channel)) => channel,
         Ok(Err(error)) => {
             let cause =
@@ -44,7 +49,7 @@ pub(super) async fn check(address: &str, service: &str, limit: Duration) -> Resu
             ));
         }
     };
-    match timeout_at(deadline, call(channel, service)).await {
+    match timeout_at(deadline, call(channel, &probe.service)).await {
         Ok(Ok(number)) => match STATUSES.get(number as usize).copied().unwrap_or("UNKNOWN") {
             "SERVING" => Ok(()),
             status => Err(format!("service unhealthy (responded with {status:?})")),
@@ -64,10 +69,23 @@ pub(super) async fn check(address: &str, service: &str, limit: Duration) -> Resu
     }
 }
 
-async fn connect(address: &str) -> Result<Channel, tonic::transport::Error> {
+async fn connect(address: &str, uses_tls: bool) -> Result<Channel, tonic::transport::Error> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     let endpoint = endpoint.user_agent(user_agent("kube-probe"))?;
-    endpoint.connect().await
+    if !uses_tls {
+        return endpoint.connect().await;
+    }
+
+    // tonic would verify the certificate of an `https` endpoint, so only the requests have that scheme.
+    let origin = Endpoint::from_shared(format!("https://{address}"))?;
+    let connector = service_fn(|uri: Uri| async move {
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host, uri.port_u16().unwrap_or_default())).await?;
+        let stream = unverified_tls::connect(stream, host, &["h2"]).await;
+        stream.map(TokioIo::new)
+    });
+    let endpoint = endpoint.origin(origin.uri().clone());
+    endpoint.connect_with_connector(connector).await
 }
 
 async fn call(channel: Channel, service: &str) -> Result<u32, Status> {

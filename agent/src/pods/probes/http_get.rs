@@ -1,20 +1,17 @@
 //! Sends the HTTP request of a probe or hook, and follows redirects to the same host.
 
 use std::error::Error;
-use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Version, header};
 use http_body_util::{BodyExt, Empty};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
+use hyper::body::Incoming;
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tokio_util::task::AbortOnDropHandle;
 use types::pod::HttpGet;
 use url::{Position, Url};
@@ -34,14 +31,15 @@ pub(super) struct Reply {
     location: Option<String>,
 }
 
-/// The last response. `product` names the client in `User-Agent`.
+/// The last response. `product` names the client in `User-Agent`. `version` applies without TLS; with TLS it is always HTTP/1.1.
 pub(super) async fn send(
     url: &Url,
     get: &HttpGet,
+    version: Version,
     product: &str,
     limit: Duration,
 ) -> Result<Reply, String> {
-    let cause = match timeout(limit, follow(url, get, product)).await {
+    let cause = match timeout(limit, follow(url, get, version, product)).await {
         Ok(Ok(reply)) => return Ok(reply),
         Ok(Err(error)) => error.to_string(),
         Err(_) => {
@@ -58,11 +56,11 @@ pub(super) fn user_agent(product: &str) -> String {
     format!("{product}/{minor}")
 }
 
-async fn follow(first: &Url, get: &HttpGet, product: &str) -> Fallible<Reply> {
+async fn follow(first: &Url, get: &HttpGet, version: Version, product: &str) -> Fallible<Reply> {
     let headers = headers(get, product)?;
     let mut url = first.clone();
     for _ in 0..MAX_REQUESTS {
-        let reply = request(&url, headers.clone()).await?;
+        let reply = request(&url, version, headers.clone()).await?;
         let redirects = matches!(reply.status, 301 | 302 | 303 | 307 | 308);
         let Some(location) = reply.location.as_ref().filter(|_| redirects) else {
             return Ok(reply);
@@ -98,7 +96,7 @@ fn headers(get: &HttpGet, product: &str) -> Fallible<HeaderMap> {
     Ok(headers)
 }
 
-async fn request(url: &Url, mut headers: HeaderMap) -> Fallible<Reply> {
+async fn request(url: &Url, version: Version, mut headers: HeaderMap) -> Fallible<Reply> {
     let secure = match url.scheme() {
         "http" => false,
         "https" => true,
@@ -117,8 +115,10 @@ async fn request(url: &Url, mut headers: HeaderMap) -> Fallible<Reply> {
     let stream = TcpStream::connect((bare_host, port)).await;
     let stream = stream.map_err(|error| format!("dial tcp {host}:{port}: {error}"))?;
     if secure {
-        let stream = encrypted(stream, bare_host).await?;
+        let stream = unverified_tls::connect(stream, bare_host, &[]).await?;
         exchange(stream, request).await
+    } else if version == Version::HTTP_2 {
+        exchange_h2c(stream, request).await
     } else {
         exchange(stream, request).await
     }
@@ -132,7 +132,24 @@ where
     builder.title_case_headers(true);
     let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let (head, body) = sender.send_request(request).await?.into_parts();
+    read_reply(sender.send_request(request).await?).await
+}
+
+/// HTTP/2 has the host in its URI, and no header `Connection`.
+async fn exchange_h2c(stream: TcpStream, mut request: Request<Empty<Bytes>>) -> Fallible<Reply> {
+    request.headers_mut().remove(header::CONNECTION);
+    if let Some(host) = request.headers_mut().remove(header::HOST) {
+        *request.uri_mut() = format!("http://{}{}", host.to_str()?, request.uri()).parse()?;
+    }
+
+    let (mut sender, connection) =
+        http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
+    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    read_reply(sender.send_request(request).await?).await
+}
+
+async fn read_reply(response: Response<Incoming>) -> Fallible<Reply> {
+    let (head, body) = response.into_parts();
     let location = head.headers.get(header::LOCATION);
     let location = location.and_then(|value| value.to_str().ok());
     Ok(Reply {
@@ -143,7 +160,7 @@ where
 }
 
 /// The status alone decides a probe, so a body that breaks off is no error.
-async fn read_body(mut body: hyper::body::Incoming) -> String {
+async fn read_body(mut body: Incoming) -> String {
     let mut bytes = Vec::new();
     while bytes.len() < MAX_BODY_BYTES
         && let Some(Ok(frame)) = body.frame().await
@@ -152,16 +169,4 @@ async fn read_body(mut body: hyper::body::Incoming) -> String {
     }
     bytes.truncate(MAX_BODY_BYTES);
     String::from_utf8_lossy(&bytes).into_owned()
-}
-
-/// TLS to a pod. As in Kubernetes, the pod's certificate is not verified.
-pub(crate) async fn encrypted(
-    stream: TcpStream,
-    host: &str,
-) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
-    let config = unverified_tls::client_config().map_err(io::Error::other)?;
-    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-    TlsConnector::from(Arc::new(config))
-        .connect(name, stream)
-        .await
 }

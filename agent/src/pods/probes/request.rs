@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use http::Version;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use types::pod::{Container, Hook, HttpGet, Port, Probe};
@@ -45,7 +46,12 @@ async fn try_probe(target: &Target, probe: &Probe) -> Result<Response, String> {
     }
     if let Some(get) = &probe.http_get {
         let url = url_of(target, get)?;
-        let reply = match http_get::send(&url, get, "kube-probe", limit).await {
+        let version = if get.uses_h2c() {
+            Version::HTTP_2
+        } else {
+            Version::HTTP_11
+        };
+        let reply = match http_get::send(&url, get, version, "kube-probe", limit).await {
             Ok(reply) => reply,
             Err(message) => return Ok(Response::Failure(message)),
         };
@@ -70,7 +76,7 @@ async fn try_probe(target: &Target, probe: &Probe) -> Result<Response, String> {
     let port =
         u16::try_from(health.port).map_err(|_| format!("invalid port number: {}", health.port))?;
     let address = address(target, "", &Port::Number(port))?;
-    let checked = grpc::check(&address, &health.service, limit).await;
+    let checked = grpc::check(&address, health, limit).await;
     Ok(checked.map_or_else(Response::Failure, |()| Response::Success))
 }
 
@@ -87,7 +93,7 @@ pub async fn run_hook(target: &Target, hook: &Hook, limit: Duration) -> Result<(
     }
     if let Some(get) = &hook.http_get {
         let url = url_of(target, get)?;
-        let reply = http_get::send(&url, get, "kube-lifecycle", limit).await;
+        let reply = http_get::send(&url, get, Version::HTTP_11, "kube-lifecycle", limit).await;
         let failed = |error: String| format!("HTTP lifecycle hook ({}) failed: {error}", get.path);
         return reply.map(drop).map_err(failed);
     }

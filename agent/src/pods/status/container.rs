@@ -19,11 +19,12 @@ impl Report<'_> {
         let input = &self.input;
         let attempts = input.attempts(&spec.name);
         let latest = attempts.first().copied();
+        let mut before = items(&self.before[list]).iter();
+        let before = before.find(|one| one["name"] == spec.name);
         if latest.is_none() && self.has_ended() {
             // The container was removed after its end was reported.
-            let mut before = items(&self.before[list]).iter();
             let ended = |one: &&Value| !one["state"]["terminated"].is_null();
-            if let Some(status) = before.find(|one| one["name"] == spec.name).filter(ended) {
+            if let Some(status) = before.filter(ended) {
                 return status.clone();
             }
         }
@@ -52,6 +53,13 @@ impl Report<'_> {
             status["containerID"] = self.container_id(latest);
             if let Some(user) = &latest.user {
                 status["user"] = user.clone();
+            }
+            // A restarted agent keeps the field while no server has answered.
+            let had_signal = before.is_some_and(|one| one["stopSignal"].is_string());
+            if let Some(signal) = &latest.stop_signal
+                && (self.host.stop_signals || had_signal)
+            {
+                status["stopSignal"] = json!(signal);
             }
             if !spec.resources.requests.is_empty() {
                 status["allocatedResources"] = resize::list_json(&spec.resources.requests);

@@ -1,15 +1,36 @@
 //! Asks the node's admission for the resources of a resized pod. Until they are granted, the pod runs with those that it has.
 
-use chrono::TimeDelta;
+use std::sync::Arc;
 
-use super::Worker;
+use chrono::TimeDelta;
+use types::quantity::Quantity;
+
+use super::{Handle, NodeContext, Worker};
 use crate::Timestamp;
 use crate::pods::resize::{self, InProgress, Pending};
 use crate::resources::admission::Fit;
+use crate::storage::volumes::{PodDirs, memory};
 
 /// How often a deferred resize asks again.
 const DEFERRED_RETRY_S: i64 = 3;
 const DEFERRED: &str = "Deferred";
+
+/// Takes the mounted size of each volume in memory as its allocation, so that a new agent finds a resize that it has yet to apply.
+pub(super) fn take_mounted_sizes(context: &NodeContext, handle: &Handle) {
+    let mut pod = handle.allocated();
+    let dirs = PodDirs::new(&context.pods_dir, &pod.metadata.uid);
+    let changes = memory::size_changes(&dirs, &context.downward(&pod, &[]));
+    let changes = changes.unwrap_or_else(|error| {
+        tracing::warn!(pod = pod.path(), %error, "failed to read the size of a volume in memory");
+        Vec::new()
+    });
+
+    for change in changes {
+        let limit = Quantity::bytes(change.mounted.cast_signed());
+        resize::set_size_limit(Arc::make_mut(&mut pod), &change.name, Some(limit));
+    }
+    handle.lock().allocated = pod;
+}
 
 impl Worker {
     pub(super) fn allocate(&mut self) {

@@ -5,6 +5,8 @@ use types::pod::Pod;
 
 use super::{NodeContext, Worker};
 use crate::pods::plan::Role;
+use crate::runtime::observed::{Observed, State};
+use crate::runtime::stop_signal;
 use crate::{proto, rfc3339};
 
 impl Worker {
@@ -18,6 +20,20 @@ impl Worker {
         if !self.desired.silent {
             self.context
                 .event(&self.desired.pod, kind, reason, message, container);
+        }
+    }
+
+    /// An Event for each new container whose stop signal the runtime has not taken.
+    pub(super) fn tell_ignored_stop_signals(&self, before: &Observed) {
+        for container in &self.observed.containers {
+            let is_known = before.containers.iter().any(|it| it.id == container.id);
+            if !is_known
+                && container.state != State::Exited
+                && let Some(spec) = self.desired.pod.container(&container.name)
+                && let Some(message) = stop_signal::mismatch(spec, container)
+            {
+                self.event("Warning", stop_signal::IGNORED, message, &container.name);
+            }
         }
     }
 

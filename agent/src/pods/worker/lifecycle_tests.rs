@@ -4,6 +4,7 @@ use serde_json::json;
 use types::conditions::find;
 
 use super::*;
+use crate::proto::agent_message::Kind;
 use crate::runtime::fake::FakeRuntime;
 use crate::runtime::{ContainerStats, RuntimeError};
 
@@ -62,6 +63,16 @@ impl Node {
         let mut calls = self.runtime.calls();
         calls.retain(|call| verbs.iter().any(|verb| call.starts_with(verb)));
         calls
+    }
+
+    /// The messages of the Events with this reason since the last call.
+    fn events(&self, reason: &str) -> Vec<String> {
+        let sent = std::iter::from_fn(|| self.context.outbox.take());
+        sent.filter_map(|message| match message.kind? {
+            Kind::PodEvent(event) if event.reason == reason => Some(event.message),
+            _ => None,
+        })
+        .collect()
     }
 
     async fn change(&mut self, edit: impl FnOnce(&mut Value)) {
@@ -254,6 +265,76 @@ async fn an_ephemeral_container_joins_its_target() {
     );
     let status = &node.status()["ephemeralContainerStatuses"][0];
     assert_eq!(status["state"]["terminated"]["exitCode"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_signal_is_reported_once_the_server_takes_it() {
+    let mut node = Node::running(spec(json!({"lifecycle": {"stopSignal": "SIGUSR1"}}))).await;
+    assert_eq!(node.container()["stopSignal"], Value::Null);
+
+    node.context.outbox.set_takes_stop_signals(true);
+    node.change(|_| {}).await;
+    assert_eq!(node.container()["stopSignal"], "SIGUSR1");
+
+    node.context.outbox.set_takes_stop_signals(false);
+    node.restart_agent(|_| {}).await;
+    assert_eq!(node.container()["stopSignal"], "SIGUSR1");
+
+    node.delete().await;
+    assert_eq!(node.events("StopSignalIgnored"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_signal_that_the_runtime_ignores_is_told_at_the_start_and_at_the_stop() {
+    let mut spec = spec(json!({"lifecycle": {"stopSignal": "SIGUSR1"}}));
+    spec["initContainers"] = json!([{"name": "x", "image": "i:1", "restartPolicy": "Always"}]);
+    let mut node = Node::new(spec);
+    node.runtime.ignore_stop_signals();
+    node.context.outbox.set_takes_stop_signals(true);
+    seconds(0).await;
+    node.change(|_| {}).await;
+
+    let expected = [
+        "stopSignal SIGUSR1 is not applied: the container runtime does not support it, and sends the image's STOPSIGNAL, or else SIGTERM",
+    ];
+    assert_eq!(node.status()["phase"], "Running");
+    assert_eq!(node.container()["stopSignal"], Value::Null);
+    assert_eq!(node.events("StopSignalIgnored"), expected);
+
+    node.delete().await;
+    assert_eq!(node.events("StopSignalIgnored"), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_of_an_earlier_release_keeps_running_without_its_new_fields() {
+    let probe = json!({"httpGet": {"port": 80}, "initialDelaySeconds": 1000});
+    let container = json!({"lifecycle": {"stopSignal": "SIGUSR1"}, "livenessProbe": probe});
+    let mut node = Node::running(spec(container)).await;
+    let signal = |node: &Node| {
+        let pod = node.context.pod_views()[0].pod.clone();
+        pod.spec.containers[0].lifecycle.stop_signal.clone()
+    };
+
+    node.restart_agent(|pod| {
+        pod["spec"]["containers"][0]["livenessProbe"]["httpGet"]["protocol"] = json!("HTTP1");
+    })
+    .await;
+    assert_eq!(signal(&node), "SIGUSR1");
+    assert_eq!(node.events("FieldsIgnored"), [""; 0]);
+
+    std::fs::remove_file(node.context.pods_dir.join("u/fields-1.38")).unwrap();
+    for _ in 0..2 {
+        node.restart_agent(|_| {}).await;
+        node.change(|_| {}).await;
+        assert_eq!(signal(&node), "");
+        assert_eq!(
+            node.events("FieldsIgnored"),
+            [
+                "An earlier release set up the pod without its fields for ContainerStopSignals; create the pod again to apply them"
+            ]
+        );
+    }
+    assert_eq!(node.calls(&["create", "stop", "update"]), ["create a-0"]);
 }
 
 fn limits(cpu: &str, memory: &str) -> Value {

@@ -25,6 +25,7 @@ impl Worker {
         let before = std::mem::replace(&mut self.observed, observed);
         let present = ids(&self.observed);
         if present != ids(&before) {
+            self.tell_ignored_stop_signals(&before);
             logs::files::sync(
                 &self.context.logs_dir,
                 &self.context.kept_logs_dir,

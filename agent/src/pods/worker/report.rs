@@ -17,6 +17,7 @@ impl Worker {
                 ip: &self.context.host_ip,
                 runtime: &self.context.runtime_name,
                 mounts: self.context.facts.features.mount_support(&handler),
+                stop_signals: self.context.outbox.takes_stop_signals(),
             };
             let mut status = status::pod_status(&self.input(now), host, &self.reported);
             let network = &self.context.facts.network;

@@ -209,9 +209,7 @@ fn sources(pod: &Pod, kind: fn(&ProjectedSource) -> &Option<Value>) -> Vec<(&str
         .iter()
         .flat_map(|volume| {
             volume
-                .projected
-                .iter()
-                .flat_map(|it| &it.sources)
+                .projections()
                 .flat_map(kind)
                 .map(|it| (&*volume.name, it))
         })
@@ -235,6 +233,9 @@ fn generate(key_type: &str) -> Result<(String, Vec<u8>), rcgen::Error> {
         "ECDSAP256" => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
         "ECDSAP384" => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?,
         "ECDSAP521" => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512)?,
+        "MLDSA44" => KeyPair::generate_for(&rcgen::PKCS_ML_DSA_44)?,
+        "MLDSA65" => KeyPair::generate_for(&rcgen::PKCS_ML_DSA_65)?,
+        "MLDSA87" => KeyPair::generate_for(&rcgen::PKCS_ML_DSA_87)?,
         "ED25519" => {
             // rcgen would write version 2 of PKCS #8, which OpenSSL 3.0 cannot read.
             let document = aws_lc_rs::signature::Ed25519KeyPair::generate()
@@ -250,4 +251,27 @@ fn generate(key_type: &str) -> Result<(String, Vec<u8>), rcgen::Error> {
         key.serialize_pem(),
         params.serialize_request(&key)?.der().to_vec(),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ml_dsa_key_is_written_as_its_seed() {
+        for (key_type, algorithm) in [
+            ("MLDSA44", &rcgen::PKCS_ML_DSA_44),
+            ("MLDSA65", &rcgen::PKCS_ML_DSA_65),
+            ("MLDSA87", &rcgen::PKCS_ML_DSA_87),
+        ] {
+            let (pem, request) = generate(key_type).unwrap();
+            let key = KeyPair::from_pem(&pem).unwrap();
+
+            assert_eq!(key.algorithm(), algorithm);
+            // PKCS #8 around 32 bytes (RFC 9881).
+            assert_eq!(key.serialized_der().len(), 54);
+            let public = key.public_key_raw();
+            assert!(request.windows(public.len()).any(|it| it == public));
+        }
+    }
 }

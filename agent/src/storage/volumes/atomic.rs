@@ -10,22 +10,42 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 
-/// Relative path to content and mode.
-pub type Files = BTreeMap<String, (Vec<u8>, u32)>;
-/// Relative path to user id, for the files that do not belong to root.
-pub type Owners = BTreeMap<String, u32>;
+/// By relative path.
+pub type Files = BTreeMap<String, File>;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct File {
+    pub content: Vec<u8>,
+    pub access: Access,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Access {
+    pub mode: u32,
+    /// The owner, by its ID in the pod's user namespace. `None` is root.
+    pub user: Option<u32>,
+}
+
+impl Access {
+    /// Kubernetes' default.
+    pub const DEFAULT: Self = Self {
+        mode: 0o644,
+        user: None,
+    };
+
+    /// With the mode and the owner that a volume or an item sets, if any.
+    #[must_use]
+    pub fn with(self, mode: Option<u32>, user: Option<i64>) -> Self {
+        let user = user.and_then(|user| u32::try_from(user).ok());
+        Self {
+            mode: mode.unwrap_or(self.mode),
+            user: user.or(self.user),
+        }
+    }
+}
 
 /// Makes `dir` show exactly `files`. Unchanged files are left alone.
 pub fn write(dir: &Path, files: &Files, group: Option<u32>) -> io::Result<()> {
-    write_owned(dir, files, &Owners::new(), group)
-}
-
-pub fn write_owned(
-    dir: &Path,
-    files: &Files,
-    owners: &Owners,
-    group: Option<u32>,
-) -> io::Result<()> {
     let version = version_of(files);
     let data = dir.join("..data");
     let old = fs::read_link(&data).ok();
@@ -42,7 +62,7 @@ pub fn write_owned(
         share_dir(dir, group)?;
         share_dir(&target, group)?;
     }
-    for (path, (content, mode)) in files {
+    for (path, File { content, access }) in files {
         // The version's name proves nothing, because a power cut can leave its files empty.
         if is_current && fs::read(target.join(path)).is_ok_and(|held| held == *content) {
             continue;
@@ -51,10 +71,7 @@ pub fn write_owned(
             fs::create_dir_all(target.join(&path[..end]))?;
             share_dir(&target.join(&path[..end]), group)?;
         }
-        write_file(&target.join(path), content, *mode, group)?;
-        if let Some(owner) = owners.get(path) {
-            chown(target.join(path), Some(*owner), None)?;
-        }
+        write_file(&target.join(path), content, *access, group)?;
     }
     if !is_current {
         let swap = dir.join("..data_tmp");
@@ -130,7 +147,7 @@ fn share_dir(dir: &Path, group: Option<u32>) -> io::Result<()> {
     fs::set_permissions(dir, fs::Permissions::from_mode(mode))
 }
 
-fn write_file(path: &Path, content: &[u8], mode: u32, group: Option<u32>) -> io::Result<()> {
+fn write_file(path: &Path, content: &[u8], access: Access, group: Option<u32>) -> io::Result<()> {
     let mut file = fs::OpenOptions::new()
         .write(true)
         .create(true)
@@ -138,23 +155,20 @@ fn write_file(path: &Path, content: &[u8], mode: u32, group: Option<u32>) -> io:
         .mode(0o600)
         .open(path)?;
     file.write_all(content)?;
-    let mode = match group {
-        Some(group) => {
-            chown(path, None, Some(group))?;
-            mode | 0o440
-        }
-        None => mode,
-    };
+    if access.user.is_some() || group.is_some() {
+        chown(path, access.user, group)?;
+    }
+    let mode = access.mode | if group.is_some() { 0o440 } else { 0 };
     file.set_permissions(fs::Permissions::from_mode(mode))
 }
 
 /// The name of a version's directory: two dots, so that no key can collide with it.
 fn version_of(files: &Files) -> String {
     let mut digest = Sha256::new();
-    for (path, (content, mode)) in files {
+    for (path, File { content, access }) in files {
         digest.update((path.len() as u64).to_le_bytes());
         digest.update(path);
-        digest.update(mode.to_le_bytes());
+        digest.update(access.mode.to_le_bytes());
         digest.update((content.len() as u64).to_le_bytes());
         digest.update(content);
     }

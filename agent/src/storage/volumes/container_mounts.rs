@@ -117,7 +117,7 @@ pub fn mounts(
     if !message_path.is_empty() && !mounted(message_path, &mounts) {
         let file = dirs.termination(&container.name, attempt);
         if !file.exists() {
-            fs::create_dir_all(dirs.root().join("containers")).map_err(at(&file))?;
+            fs::create_dir_all(dirs.containers()).map_err(at(&file))?;
             fs::File::create(&file).map_err(at(&file))?;
             // Any user of the container writes to it, as the kubelet has it.
             fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).map_err(at(&file))?;

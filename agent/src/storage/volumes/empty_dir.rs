@@ -5,10 +5,10 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
 
 use nix::mount::{MsFlags, mount};
-use types::pod::{EmptyDir, Pod, ResourceRequirements};
+use types::pod::{EmptyDir, Pod};
 use types::quantity::Quantity;
 
-use super::{VolumeError, at, mount_table};
+use super::{VolumeError, at, memory, mount_table};
 use crate::env::Downward;
 
 pub(super) fn prepare(
@@ -17,13 +17,15 @@ pub(super) fn prepare(
     fs_group: Option<u32>,
     downward: &Downward<'_>,
 ) -> Result<(), VolumeError> {
+    let mode = mode(empty, fs_group);
     let mut fresh = !dir.exists();
     fs::create_dir_all(dir).map_err(at(dir))?;
     if !empty.medium.is_empty() && !mount_table::is_own_file_system(dir).map_err(at(dir))? {
-        if empty.medium == "Memory" {
-            let size = memory_size(empty, downward);
+        if empty.is_in_memory() {
+            let size = memory::size(empty, downward);
             let size = size.map_or("50%".to_owned(), |bytes| bytes.to_string());
-            mount_table::mount_tmpfs(dir, &format!("mode=1777,size={size}")).map_err(at(dir))?;
+            mount_table::mount_tmpfs(dir, &format!("mode={mode:o},size={size}"))
+                .map_err(at(dir))?;
         } else {
             let options = format!("pagesize={}", page_size(&empty.medium, downward.pod)?);
             let (kind, flags) = (Some("hugetlbfs"), MsFlags::empty());
@@ -33,8 +35,6 @@ pub(super) fn prepare(
         fresh = true;
     }
     if fresh {
-        let sticky = if empty.medium == "Memory" { 0o1000 } else { 0 };
-        let mode = sticky | if fs_group.is_some() { 0o2777 } else { 0o777 };
         if let Some(group) = fs_group {
             chown(dir, None, Some(group)).map_err(at(dir))?;
         }
@@ -43,34 +43,11 @@ pub(super) fn prepare(
     Ok(())
 }
 
-/// The least of the volume's limit, the pod's memory limit and the node's allocatable memory, in bytes.
-fn memory_size(empty: &EmptyDir, downward: &Downward<'_>) -> Option<i64> {
-    let sizes = [
-        empty.size_limit.as_ref().map(Quantity::value),
-        memory_limit(downward.pod),
-        Some(downward.allocatable_memory),
-    ];
-    sizes.into_iter().flatten().filter(|size| *size > 0).min()
-}
-
-/// A pod without a limit of its own has one only if every container has.
-fn memory_limit(pod: &Pod) -> Option<i64> {
-    let limit =
-        |resources: &ResourceRequirements| resources.limits.get("memory").map(Quantity::value);
-    limit(&pod.spec.resources).or_else(|| {
-        let (mut running, mut peak) = (0i64, 0);
-        for container in &pod.spec.init_containers {
-            let together = running.saturating_add(limit(&container.resources)?);
-            peak = peak.max(together);
-            if container.is_sidecar() {
-                running = together;
-            }
-        }
-        for container in &pod.spec.containers {
-            running = running.saturating_add(limit(&container.resources)?);
-        }
-        Some(peak.max(running))
-    })
+/// As in Kubernetes, `fsGroup` adds to the mode: the group gets all rights, and new files get the group.
+fn mode(empty: &EmptyDir, fs_group: Option<u32>) -> u32 {
+    let default = if empty.is_in_memory() { 0o1777 } else { 0o777 };
+    let own = empty.mode.map_or(default, |mode| (mode & 0o1777) as u32);
+    own | if fs_group.is_some() { 0o2770 } else { 0 }
 }
 
 /// The size in bytes that the medium names, or the only one that the pod requests.
@@ -107,36 +84,39 @@ mod tests {
     }
 
     #[test]
-    fn a_tmpfs_is_no_larger_than_the_pod_or_the_node() {
-        let memory = |amount| limited("memory", amount);
-        let mut sidecar = memory("5");
-        sidecar["restartPolicy"] = json!("Always");
-        for (spec, size_limit, expected) in [
-            (json!({"containers": [memory("10"), {}]}), None, 100),
-            (json!({"containers": [{}]}), Some("500"), 100),
-            (json!({"containers": [memory("10")]}), Some("7"), 7),
-            (
-                json!({"containers": [memory("10"), memory("20")]}),
-                None,
-                30,
-            ),
-            (
-                json!({"initContainers": [sidecar, memory("40")], "containers": [memory("10")]}),
-                Some("50"),
-                45,
-            ),
-            (memory("60"), None, 60),
-        ] {
-            let pod = Pod::parse(&json!({"spec": spec})).unwrap();
-            let downward = Downward {
-                allocatable_memory: 100,
-                ..Downward::for_tests(&pod)
-            };
+    fn the_directory_gets_its_mode_once() {
+        let pod = Pod::default();
+        for (mode, expected) in [(None, 0o777), (Some(0o750), 0o750), (Some(0o1777), 0o1777)] {
+            let root = tempfile::tempdir().unwrap();
+            let dir = root.path().join("v");
             let empty = EmptyDir {
-                medium: "Memory".to_owned(),
-                size_limit: size_limit.map(|size| Quantity::parse(size).unwrap()),
+                mode,
+                ..EmptyDir::default()
             };
-            assert_eq!(memory_size(&empty, &downward), Some(expected), "{spec}");
+            let prepared = || {
+                prepare(&empty, &dir, None, &Downward::for_tests(&pod)).unwrap();
+                fs::metadata(&dir).unwrap().permissions().mode() & 0o7777
+            };
+            assert_eq!(prepared(), expected);
+
+            fs::set_permissions(&dir, fs::Permissions::from_mode(0o711)).unwrap();
+            assert_eq!(prepared(), 0o711, "a container's own change stays");
+        }
+    }
+
+    #[test]
+    fn the_group_of_the_pod_adds_to_the_mode() {
+        for (medium, own, expected) in [
+            ("", None, 0o2777),
+            ("Memory", None, 0o3777),
+            ("Memory", Some(0o500), 0o2770),
+        ] {
+            let empty = EmptyDir {
+                medium: medium.to_owned(),
+                mode: own,
+                size_limit: None,
+            };
+            assert_eq!(mode(&empty, Some(7)), expected);
         }
     }
 

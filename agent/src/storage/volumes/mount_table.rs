@@ -16,15 +16,16 @@ pub(super) fn is_own_file_system(dir: &Path) -> io::Result<bool> {
 
 /// Mounts a tmpfs that is never swapped out, where the kernel offers that (Linux 6.4).
 pub(super) fn mount_tmpfs(dir: &Path, options: &str) -> io::Result<()> {
-    let with = |options: &str| {
-        mount(
-            Some("tmpfs"),
-            dir,
-            Some("tmpfs"),
-            MsFlags::empty(),
-            Some(options),
-        )
-    };
+    tmpfs(dir, MsFlags::empty(), options)
+}
+
+pub(super) fn resize_tmpfs(dir: &Path, bytes: u64) -> io::Result<()> {
+    tmpfs(dir, MsFlags::MS_REMOUNT, &format!("size={bytes}"))
+}
+
+/// A remount cannot add `noswap`, and some kernels refuse one that leaves it out, so it too tries both.
+fn tmpfs(dir: &Path, flags: MsFlags, options: &str) -> io::Result<()> {
+    let with = |options: &str| mount(Some("tmpfs"), dir, Some("tmpfs"), flags, Some(options));
     match with(&format!("{options},noswap")) {
         Err(Errno::EINVAL) => Ok(with(options)?),
         other => Ok(other?),

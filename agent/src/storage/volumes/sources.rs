@@ -1,14 +1,11 @@
 //! Computes the files of a configMap, secret, downwardAPI or projected volume from the pod and its objects. Pure.
 
 use super::VolumeError;
-use super::atomic::Files;
+use super::atomic::{Access, File, Files};
 use super::file_budget::FileBudget;
 use crate::env::{Downward, field_value, resource_value};
 use crate::session::objects::{Missing, Objects, Source};
-use types::pod::{DownwardItem, Item, Volume};
-
-/// Kubernetes' default for all four.
-const DEFAULT_MODE: u32 = 0o644;
+use types::pod::{ConfigMapVolume, DownwardItem, Item, SecretVolume, Volume};
 
 /// `None`: the volume is none of these. `token_files` adds the service account tokens.
 pub(super) fn files(
@@ -19,74 +16,29 @@ pub(super) fn files(
 ) -> Result<Option<Files>, VolumeError> {
     let mut files = Files::new();
     if let Some(source) = &volume.config_map {
-        let wanted = Projection {
-            source: Source::ConfigMap,
-            name: &source.name,
-            items: &source.items,
-            optional: source.optional,
-        };
-        wanted.add(
-            mode(source.default_mode),
-            objects,
-            downward,
-            budget,
-            &mut files,
-        )?;
+        let access = Access::DEFAULT.with(source.default_mode, source.default_user);
+        Projection::config_map(source).add(access, objects, downward, budget, &mut files)?;
     } else if let Some(source) = &volume.secret {
-        let wanted = Projection {
-            source: Source::Secret,
-            name: &source.secret_name,
-            items: &source.items,
-            optional: source.optional,
-        };
-        wanted.add(
-            mode(source.default_mode),
-            objects,
-            downward,
-            budget,
-            &mut files,
-        )?;
+        let access = Access::DEFAULT.with(source.default_mode, source.default_user);
+        Projection::secret(source).add(access, objects, downward, budget, &mut files)?;
     } else if let Some(source) = &volume.downward_api {
-        add_downward(
-            &source.items,
-            mode(source.default_mode),
-            downward,
-            budget,
-            &mut files,
-        )?;
+        let access = Access::DEFAULT.with(source.default_mode, source.default_user);
+        add_downward(&source.items, access, downward, budget, &mut files)?;
     } else if let Some(projected) = &volume.projected {
-        let mode = mode(projected.default_mode);
+        let access = Access::DEFAULT.with(projected.default_mode, projected.default_user);
         for part in &projected.sources {
-            if let Some(source) = &part.config_map {
-                let wanted = Projection {
-                    source: Source::ConfigMap,
-                    name: &source.name,
-                    items: &source.items,
-                    optional: source.optional,
-                };
-                wanted.add(mode, objects, downward, budget, &mut files)?;
-            }
-            if let Some(source) = &part.secret {
-                let wanted = Projection {
-                    source: Source::Secret,
-                    name: &source.secret_name,
-                    items: &source.items,
-                    optional: source.optional,
-                };
-                wanted.add(mode, objects, downward, budget, &mut files)?;
+            let config_map = part.config_map.iter().map(Projection::config_map);
+            for wanted in config_map.chain(part.secret.iter().map(Projection::secret)) {
+                wanted.add(access, objects, downward, budget, &mut files)?;
             }
             if let Some(source) = &part.downward_api {
-                add_downward(&source.items, mode, downward, budget, &mut files)?;
+                add_downward(&source.items, access, downward, budget, &mut files)?;
             }
         }
     } else {
         return Ok(None);
     }
     Ok(Some(files))
-}
-
-pub(super) fn mode(default: Option<u32>) -> u32 {
-    default.unwrap_or(DEFAULT_MODE)
 }
 
 struct Projection<'a> {
@@ -97,10 +49,28 @@ struct Projection<'a> {
     optional: bool,
 }
 
-impl Projection<'_> {
+impl<'a> Projection<'a> {
+    fn config_map(volume: &'a ConfigMapVolume) -> Self {
+        Self {
+            source: Source::ConfigMap,
+            name: &volume.name,
+            items: &volume.items,
+            optional: volume.optional,
+        }
+    }
+
+    fn secret(volume: &'a SecretVolume) -> Self {
+        Self {
+            source: Source::Secret,
+            name: &volume.secret_name,
+            items: &volume.items,
+            optional: volume.optional,
+        }
+    }
+
     fn add(
         &self,
-        mode: u32,
+        access: Access,
         objects: &Objects,
         downward: &Downward<'_>,
         budget: &mut FileBudget,
@@ -114,7 +84,8 @@ impl Projection<'_> {
         if self.items.is_empty() {
             for (key, content) in data.iter() {
                 budget.charge(key, content)?;
-                files.insert(key.clone(), (content.clone(), mode));
+                let content = content.clone();
+                files.insert(key.clone(), File { content, access });
             }
             return Ok(());
         }
@@ -126,7 +97,7 @@ impl Projection<'_> {
                         files,
                         &item.path,
                         content.clone(),
-                        item.mode.unwrap_or(mode),
+                        access.with(item.mode, item.user),
                     )?;
                 }
                 None if self.optional => {}
@@ -142,7 +113,7 @@ impl Projection<'_> {
 
 fn add_downward(
     items: &[DownwardItem],
-    mode: u32,
+    access: Access,
     downward: &Downward<'_>,
     budget: &mut FileBudget,
     files: &mut Files,
@@ -158,7 +129,7 @@ fn add_downward(
             files,
             &item.path,
             value.into_bytes(),
-            item.mode.unwrap_or(mode),
+            access.with(item.mode, item.user),
         )?;
     }
     Ok(())
@@ -168,7 +139,7 @@ pub(super) fn insert(
     files: &mut Files,
     path: &str,
     content: Vec<u8>,
-    mode: u32,
+    access: Access,
 ) -> Result<(), VolumeError> {
     let safe = !path.is_empty()
         && !path.starts_with('/')
@@ -178,6 +149,6 @@ pub(super) fn insert(
     if !safe {
         return Err(VolumeError::Escapes(path.to_owned()));
     }
-    files.insert(path.to_owned(), (content, mode));
+    files.insert(path.to_owned(), File { content, access });
     Ok(())
 }

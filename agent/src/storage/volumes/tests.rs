@@ -150,6 +150,32 @@ fn files_of_each_source() {
 }
 
 #[test]
+fn an_items_user_comes_before_its_volumes() {
+    let keys = json!([{"key": "k", "path": "a"}, {"key": "k", "path": "b", "user": 0}]);
+    let field = json!({"fieldPath": "metadata.name"});
+    let fields =
+        json!([{"path": "a", "fieldRef": field}, {"path": "b", "fieldRef": field, "user": 0}]);
+    let sources = json!([{"configMap": {"name": "m", "items": keys}}, {"secret": {"name": "s"}}]);
+    #[rustfmt::skip]
+    let rows = [
+        (json!({"configMap": {"name": "m", "items": keys}}), vec![None, Some(0)]),
+        (json!({"configMap": {"name": "m", "items": keys, "defaultUser": 7}}), vec![Some(7), Some(0)]),
+        (json!({"secret": {"secretName": "s", "defaultUser": 7}}), vec![Some(7)]),
+        (json!({"downwardAPI": {"items": fields, "defaultUser": 7}}), vec![Some(7), Some(0)]),
+        (json!({"projected": {"sources": sources, "defaultUser": 7}}), vec![Some(7), Some(0), Some(7)]),
+    ];
+    for (volume, expected) in rows {
+        let pod = pod(json!({"volumes": [volume]}));
+        let (objects, mut budget) = (objects(json!({"k": "v"})), FileBudget::default());
+        let files = sources::files(&pod.spec.volumes[0], &objects, &downward(&pod), &mut budget);
+        let files = files.unwrap().unwrap();
+
+        let users = Vec::from_iter(files.values().map(|file| file.access.user));
+        assert_eq!(users, expected, "{volume}");
+    }
+}
+
+#[test]
 fn what_cannot_be_made_says_why() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("file");
@@ -230,7 +256,11 @@ fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
     let dirs = PodDirs::new(root.path(), "u");
     let dir = dirs.volume("s");
     fs::create_dir_all(&dir).unwrap();
-    let old = atomic::Files::from([("password".to_owned(), (b"old".to_vec(), 0o644))]);
+    let file = atomic::File {
+        content: b"old".to_vec(),
+        access: atomic::Access::DEFAULT,
+    };
+    let old = atomic::Files::from([("password".to_owned(), file)]);
     atomic::write(&dir, &old, None).unwrap();
     for (in_use, mounts) in [(true, 0), (false, 1), (true, 1), (false, 1)] {
         let (objects, tokens) = (objects(json!({})), PodTokens::new());

@@ -5,14 +5,18 @@ use std::path::Path;
 use types::pod::{Pod, Volume};
 
 use super::VolumeError;
-use super::atomic::{Files, Owners};
-use super::sources::{insert, mode};
+use super::atomic::{Access, Files};
+use super::sources::insert;
 use crate::session::objects::Missing;
 use crate::session::tokens::{PodTokens, TokenSource, TokenState};
 
-/// Returns the owners of the new files, or `None` if the volume must stay as it is: it has a token from before the agent's restart,
-/// and no other has arrived yet.
-///
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    WriteFiles,
+    /// The volume has a token from before the agent's restart, and no other has arrived yet.
+    KeepVolume,
+}
+
 /// A pod that has not started waits for its tokens. `in_use`: it has started.
 pub(super) fn add(
     volume: &Volume,
@@ -21,42 +25,48 @@ pub(super) fn add(
     dir: &Path,
     in_use: bool,
     files: &mut Files,
-) -> Result<Option<Owners>, VolumeError> {
-    let (user, mut owners) = (only_user(pod), Owners::new());
-    let mode = if user.is_some() || pod.spec.security_context.fs_group.is_some() {
-        0o600
-    } else {
-        mode(volume.projected.as_ref().and_then(|it| it.default_mode))
+) -> Result<Outcome, VolumeError> {
+    let Some(projected) = &volume.projected else {
+        return Ok(Outcome::WriteFiles);
     };
-    for (path, source) in TokenSource::of(volume) {
-        let what = match source {
-            TokenSource::Account(..) => "token",
-            TokenSource::Pem { .. } => "certificate",
-        };
-        match tokens.get(&source) {
-            Some(TokenState::Issued(token)) => {
-                insert(files, path, token.clone().into_bytes(), mode)?;
-                owners.extend(user.map(|user| (path.to_owned(), user)));
+    let of_volume = Access::DEFAULT
+        .with(None, only_user(pod))
+        .with(projected.default_mode, projected.default_user);
+
+    for part in &projected.sources {
+        let mut access = of_volume.with(None, part.credential_user());
+        if access.user.is_some() || pod.spec.security_context.fs_group.is_some() {
+            access.mode = 0o600;
+        }
+
+        for (path, source) in TokenSource::of(&volume.name, part) {
+            let what = match source {
+                TokenSource::Account(..) => "token",
+                TokenSource::Pem { .. } => "certificate",
+            };
+            match tokens.get(&source) {
+                Some(TokenState::Issued(token)) => {
+                    insert(files, path, token.clone().into_bytes(), access)?;
+                }
+                _ if dir.join(path).is_file() => return Ok(Outcome::KeepVolume),
+                _ if in_use => {}
+                Some(TokenState::Failed(why)) => {
+                    return Err(VolumeError::Fetch(volume.name.clone(), what, why.clone()));
+                }
+                None => return Err(Missing::NotYet(what, path.to_owned()).into()),
             }
-            _ if dir.join(path).is_file() => return Ok(None),
-            _ if in_use => {}
-            Some(TokenState::Failed(why)) => {
-                return Err(VolumeError::Fetch(volume.name.clone(), what, why.clone()));
-            }
-            None => return Err(Missing::NotYet(what, path.to_owned()).into()),
         }
     }
-    Ok(Some(owners))
+    Ok(Outcome::WriteFiles)
 }
 
 /// The user that the spec gives every container, if there is one.
-fn only_user(pod: &Pod) -> Option<u32> {
+fn only_user(pod: &Pod) -> Option<i64> {
     let shared = pod.spec.security_context.run_as_user;
     let containers = pod.spec.containers.iter().chain(&pod.spec.init_containers);
     let mut users = containers.map(|it| it.security_context.run_as_user.or(shared));
     let first = users.next()??;
-    let is_only = users.all(|user| user == Some(first));
-    u32::try_from(first).ok().filter(|_| is_only)
+    users.all(|user| user == Some(first)).then_some(first)
 }
 
 #[cfg(test)]
@@ -64,9 +74,16 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
+    fn volumes(default_user: Option<u32>, user: Option<u32>) -> Value {
+        let sources = json!([{"serviceAccountToken": {"path": "token", "user": user}}]);
+        json!([{"name": "v", "projected": {"defaultUser": default_user, "sources": sources}}])
+    }
+
     fn check(spec: &Value, state: Option<TokenState>, has_file: bool, in_use: bool) -> String {
         let mut spec = spec.clone();
-        spec["volumes"] = json!([{"name": "v", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}}]);
+        if spec["volumes"].is_null() {
+            spec["volumes"] = volumes(None, None);
+        }
         let pod = Pod::parse(&json!({"spec": spec})).unwrap();
         let dir = tempfile::tempdir().unwrap();
         if has_file {
@@ -76,9 +93,9 @@ mod tests {
         let (volume, mut files) = (&pod.spec.volumes[0], Files::new());
         match add(volume, &pod, &tokens, dir.path(), in_use, &mut files) {
             Err(error) => error.to_string(),
-            Ok(None) => "unchanged".to_owned(),
-            Ok(Some(owners)) => match files.get("token") {
-                Some((_, mode)) => format!("{mode:o} {:?}", owners.get("token")),
+            Ok(Outcome::KeepVolume) => "unchanged".to_owned(),
+            Ok(Outcome::WriteFiles) => match files.get("token") {
+                Some(file) => format!("{:o} {:?}", file.access.mode, file.access.user),
                 None => "no token".to_owned(),
             },
         }
@@ -97,6 +114,21 @@ mod tests {
             (Some(TokenState::Issued("a".into())), true, true, "644 None"),
         ] {
             assert_eq!(check(&json!({}), state, has_file, in_use), expected);
+        }
+    }
+
+    #[test]
+    fn a_tokens_own_user_comes_before_its_volumes_and_its_pods() {
+        for (run_as, default_user, user, expected) in [
+            (Some(7), Some(8), Some(9), "600 Some(9)"),
+            (Some(7), Some(8), None, "600 Some(8)"),
+            (None, None, Some(0), "600 Some(0)"),
+        ] {
+            let spec = json!({
+                "securityContext": {"runAsUser": run_as}, "containers": [{}], "volumes": volumes(default_user, user),
+            });
+            let state = Some(TokenState::Issued("a".into()));
+            assert_eq!(check(&spec, state, false, false), expected, "{spec}");
         }
     }
 

@@ -6,6 +6,7 @@
 mod csi_drivers;
 mod event;
 mod expansion;
+mod ignored_fields;
 mod labels;
 mod mirror;
 mod node;

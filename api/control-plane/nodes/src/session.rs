@@ -220,6 +220,7 @@ impl Hub {
                     let view = replica.view();
                     let ack = HeartbeatAck {
                         revision: view.revision,
+                        takes_stop_signals: view.level >= eventstore::VERSION_KUBERNETES_1_38,
                     };
                     if outbound
                         .try_send(message(server_message::Kind::HeartbeatAck(ack)))
@@ -275,6 +276,7 @@ impl Hub {
             session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
             lineage: Some(lineage_of(&view)),
             is_resumed,
+            takes_stop_signals: view.level >= eventstore::VERSION_KUBERNETES_1_38,
         }))
     }
 

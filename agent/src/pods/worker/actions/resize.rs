@@ -1,4 +1,4 @@
-//! Applies a pod's allocated resources to its cgroup and its running containers.
+//! Applies a pod's allocated resources to its cgroup, its running containers and its volumes in memory.
 
 use chrono::TimeDelta;
 use types::quantity::Quantity;
@@ -6,6 +6,7 @@ use types::quantity::Quantity;
 use super::{ActionRunner, Outcome};
 use crate::pods::resize::{self, Applied};
 use crate::pods::worker::pod_cgroup::{self, ResizeStep};
+use crate::storage::volumes::memory::{self, SizeChange};
 
 /// The wait after a resize has failed.
 const RETRY_S: i64 = 10;
@@ -31,9 +32,27 @@ impl ActionRunner {
         Outcome::BackingOff
     }
 
+    /// Volumes shrink before the memory limits change and grow afterwards, so that none is ever larger than the limit allows.
     async fn apply_resources(&mut self, containers: &[(String, String)]) -> Result<(), String> {
-        let (context, pod) = (self.context.clone(), self.pod.clone());
         self.check_memory_usage(containers).await?;
+
+        let changes = memory::size_changes(&self.dirs, &self.context.downward(&self.pod, &[]));
+        let changes = changes.map_err(|error| error.to_string())?;
+        let (smaller, larger): (Vec<_>, Vec<_>) =
+            changes.into_iter().partition(SizeChange::shrinks);
+
+        self.resize_volumes(&smaller)?;
+        self.resize_cgroups(containers).await?;
+        self.resize_volumes(&larger)
+    }
+
+    fn resize_volumes(&self, changes: &[SizeChange]) -> Result<(), String> {
+        let resized = changes.iter().try_for_each(|it| it.apply(&self.dirs));
+        resized.map_err(|error| error.to_string())
+    }
+
+    async fn resize_cgroups(&mut self, containers: &[(String, String)]) -> Result<(), String> {
+        let (context, pod) = (self.context.clone(), self.pod.clone());
         // As at a start, the pod's cgroup has no limits if an earlier release created it.
         let has_cgroup_limits = self.dirs.limits_marker().exists();
         if has_cgroup_limits {

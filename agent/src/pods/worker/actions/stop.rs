@@ -11,7 +11,7 @@ use super::start::Failure;
 use super::{ActionRunner, Outcome};
 use crate::pods::plan::Stop;
 use crate::pods::probes;
-use crate::runtime::RuntimeError;
+use crate::runtime::{RuntimeError, stop_signal};
 
 /// A container gets this long after its signal, even if the grace period is used up.
 const LEAST_GRACE_S: u32 = 2;
@@ -47,6 +47,13 @@ impl ActionRunner {
         turns: &watch::Sender<Vec<usize>>,
     ) -> Result<(), RuntimeError> {
         self.event("Normal", "Killing", stop.why.clone(), &stop.name);
+        // The Event from the container's start may have expired.
+        if let Some(container) = self.containers.iter().find(|it| it.id == stop.id)
+            && let Some(spec) = self.pod.container(&stop.name)
+            && let Some(message) = stop_signal::mismatch(spec, container)
+        {
+            self.event("Warning", stop_signal::IGNORED, message, &stop.name);
+        }
         let stopping = async {
             let begin = Instant::now();
             let grace = Duration::from_secs(u64::from(stop.grace_s));

@@ -46,6 +46,7 @@ impl Writer {
             return Ok(());
         }
         let status = validate::pod_status(&report.status)?;
+        self.warn_of_ignored_fields(report).await?;
         let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
         self.change(&key, &|current| {
             let object = current.filter(|object| self.is_own(object, &report.uid))?;

@@ -1,4 +1,4 @@
-//! An agent that is older than 0.6 keeps its session and its pods, and the server's status names it.
+//! An older agent keeps its session and its pods. The server's status names one from before 0.6, and an Event the fields that it ignores.
 
 use super::*;
 
@@ -60,4 +60,44 @@ async fn the_list_of_older_agents_is_bounded() {
 
     let warnings = warnings(&server).await;
     assert!(warnings[0].ends_with("n18, n19 and 2 more"), "{warnings:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_is_warned_of_the_fields_that_its_agent_ignores() {
+    let server = server().await;
+    let started = json!({"phase": "Pending", "startTime": "2026-01-01T00:00:00Z"});
+    let mut running = started.clone();
+    running["phase"] = json!("Running");
+
+    let rows = [
+        ("ignored", "v1.37.0-reckon-0.6.0", json!({"mode": 0o700})),
+        ("plain", "v1.37.0-reckon-0.6.0", json!({})),
+        ("applied", "v1.38.0-reckon-0.7.0", json!({"mode": 0o700})),
+    ];
+    for (name, version, dir) in rows {
+        let agent = connect(&server, name, version).await;
+        let mut object = pod(name, name);
+        object["spec"]["volumes"] = json!([{"name": "v", "emptyDir": dir}]);
+        let (_, object) = server.json("POST", PODS, object).await;
+        for status in [&started, &running] {
+            agent.send_status(&object, status);
+            wait_for(&server, &format!("{PODS}/{name}"), |pod| {
+                ["phase", "startTime"]
+                    .iter()
+                    .all(|it| pod["status"][it] == status[it])
+            })
+            .await;
+        }
+    }
+
+    let (_, events) = server
+        .get("/api/v1/events?fieldSelector=reason=FieldsIgnored")
+        .await;
+    let events = events["items"].as_array().unwrap().iter();
+    let shown = |it: &Value| json!([it["involvedObject"]["name"], it["count"], it["message"]]);
+    let message = "The agent on ignored ignores the pod's fields for EmptyDirVolumeMode; upgrade the agent, and then create the pod again";
+    assert_eq!(
+        Vec::from_iter(events.map(shown)),
+        [json!(["ignored", 1, message])]
+    );
 }
