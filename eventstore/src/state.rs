@@ -48,6 +48,8 @@ pub const VERSION_RANGE_CONFLICTS: u32 = 11;
 pub const VERSION_CLUSTER_SETTINGS: u32 = 11;
 /// From this level on, the log records new leaders, and servers that go or return.
 pub const VERSION_SERVER_EVENTS: u32 = 11;
+/// From this level on, objects can have the fields and values of Kubernetes 1.38 that release 0.6 refuses, drops or misreads.
+pub const VERSION_KUBERNETES_1_38: u32 = 11;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

@@ -17,7 +17,7 @@ use types::events::{EventSpec, Severity};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
 /// `tests/scripts/DECISIONS` pins the scripts' decisions to it.
-pub const LOGIC: u32 = 22;
+pub const LOGIC: u32 = 23;
 
 /// Deciding a larger object counts against a round even if it writes nothing.
 const LARGE_OBJECT_BYTES: usize = 32 << 10;
