@@ -117,7 +117,12 @@ async fn a_write_answers_with_a_revision_that_lists_and_watches_honour() {
     for (method, list, name, subresource, body, event) in rows {
         let path = format!("{list}/{name}{subresource}");
         let before = version(&server.get(&format!("{list}/{name}")).await.1);
-        let dry = send(&server, method, &format!("{path}?dryRun=All"), body.clone()).await;
+        // A deletion with a body takes no option from the query.
+        let dry_body = match method {
+            "DELETE" => json!({"dryRun": ["All"]}),
+            _ => body.clone(),
+        };
+        let dry = send(&server, method, &format!("{path}?dryRun=All"), dry_body).await;
         assert_eq!(version(&dry), before, "{path}: {dry}");
         let after = version(&send(&server, method, &path, body).await);
 
