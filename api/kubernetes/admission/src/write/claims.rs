@@ -151,6 +151,7 @@ impl Allocator<'_> {
         let held = old.map_or_default(|old| strategy.claims(old));
         let mut grants = Vec::new();
         let families = self.families(old, new)?;
+        self.check_health_check_port(old, new)?;
         let named = strategy.claims(new);
         for want in strategy.wants(new, &families) {
             grants.push(self.grant(&want, new, &held, &named, &grants)?);
@@ -183,6 +184,23 @@ impl Allocator<'_> {
         service::admit_families(old, new, &cluster, restored).map_err(|errors| {
             StatusError::invalid(&self.kind.group, &self.kind.kind, &self.owner.name, &errors)
         })
+    }
+
+    /// Only a restore may change a Service's health check port, to give it back its old one.
+    fn check_health_check_port(&self, old: Option<&Value>, new: &Value) -> Checked<()> {
+        if &*self.owner.resource != service::KIND.plural || self.env.origin.is_restore() {
+            return Ok(());
+        }
+
+        match old.and_then(|old| service::health_check_port_changed(old, new)) {
+            Some(error) => Err(StatusError::invalid(
+                &self.kind.group,
+                &self.kind.kind,
+                &self.owner.name,
+                &[error],
+            )),
+            None => Ok(()),
+        }
     }
 
     /// `named`: the claims that the object asks for by value, which no other want may draw.

@@ -108,3 +108,21 @@ fn a_named_node_port_is_never_taken_from_its_holder() {
         assert_eq!(cluster.state.view().get(&claim).unwrap().to_value()["owner"]["name"], "holder");
     }
 }
+
+#[test]
+fn only_a_restore_changes_a_health_check_port() {
+    let mut cluster = cluster();
+    let spec = "{spec: {type: LoadBalancer, externalTrafficPolicy: Local, healthCheckNodePort: 30001, ports: [{port: 80, nodePort: 30003}]}}";
+    cluster.create("services", "a", spec).unwrap();
+    let mut moved = cluster.get("services", "a");
+    moved["spec"]["healthCheckNodePort"] = json!(30_002);
+
+    let written = cluster.submit("services", "a", Update(moved.clone()));
+    let refusal = written.unwrap_err();
+    assert!(refusal.contains("field is immutable"), "{refusal}");
+
+    cluster.env.origin = Origin::Restore;
+    cluster.submit("services", "a", Update(moved)).unwrap();
+    let restored = cluster.get("services", "a");
+    assert_eq!(restored["spec"]["healthCheckNodePort"], 30_002);
+}

@@ -5,6 +5,7 @@ use super::{
     HEADLESS, has_manual_endpoints, has_node_ports, needs_health_check_port, needs_node_port,
 };
 use crate::kind::{Claim, Want};
+use crate::resources::checks::IMMUTABLE;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -209,4 +210,12 @@ pub fn port_out_of_range(path: &str, port: u16, range: &str) -> FieldError {
 
 pub fn port_taken(path: &str, port: u16) -> FieldError {
     FieldError::invalid(path, port, "provided port is already allocated")
+}
+
+/// An update names another health check port while the load balancer uses the present one.
+pub fn health_check_port_changed(old: &Value, new: &Value) -> Option<FieldError> {
+    let (old, new) = (&old["spec"], &new["spec"]);
+    let is_in_use = needs_health_check_port(old) && needs_health_check_port(new);
+    let is_changed = old["healthCheckNodePort"] != new["healthCheckNodePort"];
+    (is_in_use && is_changed).then(|| FieldError::forbidden("spec.healthCheckNodePort", IMMUTABLE))
 }

@@ -12,7 +12,9 @@ use crate::table::{AGE, NAME, age, column, labels, name, or_none};
 use serde_json::{Map, Value, json};
 use types::json::{entries, items, map_at, object_at, set_default, set_default_zero, text};
 
-pub use claims::{address_refused, address_taken, port_out_of_range, port_taken};
+pub use claims::{
+    address_refused, address_taken, health_check_port_changed, port_out_of_range, port_taken,
+};
 pub use families::admit_families;
 
 pub static KIND: KindRow = KindRow {

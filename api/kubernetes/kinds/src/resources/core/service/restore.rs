@@ -1,23 +1,13 @@
 //! How a Service is restored: it gets back its cluster IP and each of its node ports, except those that another Service holds.
 
-use super::needs_health_check_port;
 use crate::kind::Claim;
 use crate::restore::RestoreHooks;
 use serde_json::{Map, Value};
-use types::json::take_from;
 
 #[derive(Debug)]
 pub(super) struct ServiceRestore;
 
 impl RestoreHooks for ServiceRestore {
-    /// A health check port cannot change while a load balancer uses it.
-    fn keep_assigned(&self, current: &Value, restored: &mut Value) {
-        let (current, restored) = (&current["spec"], &mut restored["spec"]);
-        if needs_health_check_port(current) && needs_health_check_port(restored) {
-            take_from(current, restored, "healthCheckNodePort");
-        }
-    }
-
     fn clear_claims(&self, service: &mut Value, unavailable: &[Claim]) {
         let Some(spec) = service.get_mut("spec").and_then(Value::as_object_mut) else {
             return;
@@ -56,19 +46,6 @@ mod tests {
     use super::*;
     use crate::resources::core::service::claims::claims;
     use serde_json::json;
-
-    #[test]
-    fn a_health_check_port_in_use_is_kept() {
-        let service = |policy: &str, port: Option<u16>| json!({"spec": {"type": "LoadBalancer", "externalTrafficPolicy": policy, "healthCheckNodePort": port}});
-        for (current, expected) in [
-            (service("Local", Some(30_002)), 30_002),
-            (service("Cluster", None), 30_001),
-        ] {
-            let mut restored = service("Local", Some(30_001));
-            ServiceRestore.keep_assigned(&current, &mut restored);
-            assert_eq!(restored["spec"]["healthCheckNodePort"], expected);
-        }
-    }
 
     #[test]
     fn only_the_unavailable_claim_is_cleared() {

@@ -299,7 +299,6 @@ fn updates_are_validated_as_in_kubernetes() {
     ]);
     stored("type: LoadBalancer, externalTrafficPolicy: Local").check_updates(&[
         ("{spec: {healthCheckNodePort: null}}", &[]),
-        ("{spec: {healthCheckNodePort: 31000}}", &["spec.healthCheckNodePort: immutable"]),
         ("{spec: {loadBalancerClass: a}}", &["spec.loadBalancerClass: may not change"]),
         ("{spec: {type: ClusterIP, ports: [{port: 80, nodePort: 31000}]}}", &["spec.ports[0].nodePort: may not be used"]),
     ]);

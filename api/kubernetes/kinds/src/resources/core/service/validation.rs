@@ -1,7 +1,7 @@
 //! Validates a Service, an update of it and its status, in Kubernetes' order. `client_rules` has the rules that stored Services may break.
 
 use super::{HEADLESS, is_external, needs_health_check_port};
-use crate::resources::checks::{Findings, IMMUTABLE, range};
+use crate::resources::checks::{Findings, range};
 use crate::resources::core::endpoints::validate_reachable;
 use crate::resources::formats::indexed;
 use crate::resources::metadata;
@@ -335,12 +335,6 @@ pub fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let stays_balancer = old["type"] == "LoadBalancer" && new["type"] == "LoadBalancer";
     if stays_balancer && old["loadBalancerClass"] != *class {
         found.invalid("spec.loadBalancerClass", class.clone(), SET);
-    }
-    if needs_health_check_port(old)
-        && needs_health_check_port(new)
-        && old["healthCheckNodePort"] != new["healthCheckNodePort"]
-    {
-        found.forbidden("spec.healthCheckNodePort", IMMUTABLE);
     }
     found.0
 }
