@@ -212,6 +212,7 @@ def expected(peer_minor: int) -> set[str]:
 def main() -> None:
     started = time.monotonic()
     servers = [Server("reckon", Path(os.environ["KUBECONFIG"])), Server("kubernetes", Path(sys.argv[1]))]
+    known = expected(int(servers[1].must("/version")["minor"].rstrip("+")))
     for server in servers:
         until("the aggregation of the role admin", functools.partial(is_aggregated, server), 60)
     resources = servers[0].resources() & servers[1].resources()
@@ -238,7 +239,6 @@ def main() -> None:
         found.update(*pool.map(lambda question: compare_roles(servers, question, roles), asked))
         found.update(*pool.map(lambda spec: compare(servers, "node", spec), by_node))
 
-    known = expected(int(servers[1].must("/version")["minor"].rstrip("+")))
     for line in sorted(found - known):
         print(f"unexpected difference: {line}")
     for line in sorted(known - found):
