@@ -18,7 +18,7 @@ pub mod event_retention;
 mod fingerprint;
 pub mod flow_schema;
 pub mod garbage_collector;
-pub mod generated_name;
+mod generated_name;
 pub mod job;
 pub mod load_balancer;
 pub mod local_volume;

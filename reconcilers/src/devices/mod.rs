@@ -14,10 +14,10 @@ pub mod taint_rule;
 
 use std::sync::Arc;
 
-use eventstore::{Key, Text};
+use eventstore::{Digest, Key, Text};
+use types::names::generated_suffix;
 use types::pod::PodResourceClaim;
 
-use crate::controllers::generated_name;
 use crate::world::{CachedObject, Index, World, resource};
 use claim::Claim;
 
@@ -117,11 +117,12 @@ pub fn free_claim_key(world: &World, pod: &CachedObject, entry: &str) -> Key {
     let prefix = format!("{}-{entry}", pod.object.key.name);
     let prefix = prefix[..prefix.floor_char_boundary(MAX_PREFIX_BYTES)].trim_end_matches('.');
     let mut keys = (0u64..).map(|attempt| {
-        let suffix = generated_name::suffix(&[
+        let digest = Digest::of(&[
             pod.object.uid().as_bytes(),
             entry.as_bytes(),
             &attempt.to_le_bytes(),
         ]);
+        let suffix = generated_suffix(digest.0);
         Key::new(
             CLAIMS,
             pod.object.key.namespace.clone(),

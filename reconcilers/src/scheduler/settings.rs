@@ -1,6 +1,5 @@
 //! The profiles of the stored `KubeSchedulerConfiguration`, resolved against the table of plugins. Without one, there is the default profile.
 
-use super::plugins::DynamicResources;
 use crate::world::{CachedObject, Index, World};
 use eventstore::{Key, Text};
 use std::collections::BTreeMap;
@@ -93,7 +92,7 @@ impl Settings {
             filters: at("filter").map(|(plugin, _)| plugin).collect(),
             scores: Vec::from_iter(at("score").filter(|(plugin, _)| table[*plugin].1 > 0)),
             preempts: profile.plugins.runs("postFilter", "DefaultPreemption"),
-            allocates_devices: at("filter").any(|(it, _)| table[it].0 == DynamicResources::NAME),
+            allocates_devices: at("filter").any(|(it, _)| table[it].0 == "DynamicResources"),
             args: profile.args().unwrap_or_default(),
             percentage: percentage.clamp(0, 100) as usize,
         }

@@ -55,7 +55,7 @@ struct Allocated {
 
 impl Plugin for DynamicResources {
     fn name(&self) -> &'static str {
-        Self::NAME
+        "DynamicResources"
     }
 
     fn concerns(&self, pod: &Pod) -> bool {
@@ -194,8 +194,6 @@ impl Plugin for DynamicResources {
 }
 
 impl DynamicResources {
-    pub const NAME: &str = "DynamicResources";
-
     fn read(&mut self, cycle: &Cycle<'_>) -> Result<(), String> {
         for entry in &cycle.pod.resource_claims {
             let key = devices::claim_key(cycle.cached, entry).ok_or_else(|| {
