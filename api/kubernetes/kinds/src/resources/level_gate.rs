@@ -65,10 +65,6 @@ const ROWS: &[Row] = &[
         is_newer: super::resource::slice::policy::needs_fractional_steps,
         what: "a fractional range with a step above 1",
     },
-    list_attribute("spec.devices.attributes.*.bools"),
-    list_attribute("spec.devices.attributes.*.ints"),
-    list_attribute("spec.devices.attributes.*.strings"),
-    list_attribute("spec.devices.attributes.*.versions"),
     cel_method("CustomResourceDefinition", "spec.versions"),
     cel_method("DeviceClass", "spec.selectors"),
     cel_method("MutatingAdmissionPolicy", "spec"),
@@ -78,15 +74,6 @@ const ROWS: &[Row] = &[
     cel_method("ValidatingAdmissionPolicy", "spec"),
     cel_method("ValidatingWebhookConfiguration", "webhooks.matchConditions"),
 ];
-
-const fn list_attribute(path: &'static str) -> Row {
-    Row {
-        kind: "ResourceSlice",
-        path,
-        is_newer: is_set,
-        what: "a list attribute",
-    }
-}
 
 const fn cel_method(kind: &'static str, path: &'static str) -> Row {
     Row {
@@ -172,7 +159,6 @@ mod tests {
             ("customresourcedefinitions", "{versions: [{schema: {description: 'a.isMask()'}}]}", "{versions: [{schema: {x-kubernetes-validations: [{rule: 'a.isMask()'}]}}]}", "spec.versions"),
             ("devicetaintrules", "{deviceSelector: {}}", "{deviceSelector: {all: true}}", "spec.deviceSelector.all"),
             ("resourceslices", "{devices: [{capacity: {m: {requestPolicy: {default: '1', validRange: {min: '1', step: 500m}}}}}]}", "{devices: [{capacity: {m: {requestPolicy: {default: '1', validRange: {min: '1', step: 1500m}}}}}]}", "spec.devices.capacity.*.requestPolicy"),
-            ("resourceslices", "{devices: [{attributes: {ints: {int: 1}}}]}", "{devices: [{attributes: {a: {ints: [1]}}}]}", "spec.devices.attributes.*.ints"),
         ];
         for (resource, older, newer, path) in rows {
             let [older, newer] = [older, newer].map(|spec| yaml(&format!("{{spec: {spec}}}")));
@@ -181,6 +167,13 @@ mod tests {
             assert_eq!(found(Some(&older), &newer).as_deref(), Some(*path));
             assert_eq!([found(None, &older), found(Some(&newer), &newer), found(Some(&newer), &older)], [None, None, None], "{resource}");
         }
+    }
+
+    /// Release 0.6 stores them too, so a driver that publishes them must go on working during the upgrade.
+    #[test]
+    fn list_attributes_need_no_finished_upgrade() {
+        let slice = yaml("{spec: {devices: [{attributes: {a: {ints: [1]}}}]}}");
+        assert!(first_added(&builtin("resourceslices"), None, &slice).is_none());
     }
 
     /// Adds the field paths below `path`. A type is not followed into itself.
@@ -242,7 +235,7 @@ mod tests {
         let digest = hex::encode(&Sha256::digest(String::from_iter(stored))[..8]);
         assert_eq!(
             (count, digest.as_str()),
-            (15_001, "dfcce836e03a991d"),
+            (15_005, "47eda14674e8fdf6"),
             "the fields that can be stored before an upgrade is finished have changed; list each new one here or in disabled_fields.rs"
         );
     }
