@@ -61,7 +61,7 @@ fn lists_are_applied_and_validated_and_an_unknown_kind_is_named() {
         explain,
         "",
         true,
-        "Periodic probe of container liveness",
+        "periodic probe of container liveness",
     );
     check(
         &cluster,

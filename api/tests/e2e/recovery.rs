@@ -115,12 +115,17 @@ fn the_last_disk_goes_on_and_grows_back_to_three() {
         "after",
     ]);
 
-    // A server of before is refused, and told what to do.
+    // A former member is refused, and told what to do. It learns of the recovery from the new leader's periodic greeting or from the
+    // answer to its election, whichever comes first.
     let (well, said) = Process::start_first(&cluster, lost[0], "late").end(60);
-    assert!(
-        !well && said.contains("it was recovered from one server's disk"),
-        "{said}"
-    );
+    assert!(!well, "{said}");
+    for part in [
+        "so its former members cannot rejoin",
+        "an empty directory and a token from 'reckon token create server'",
+        "--ignore-other-cluster",
+    ] {
+        assert!(said.contains(part), "{said}");
+    }
 
     let mut grown = Vec::new();
     for (lost, id) in lost.iter().zip(4..) {
