@@ -47,8 +47,8 @@ fn full_real_projects_manifests_are_accepted() {
 }
 
 #[test]
-#[ignore = "system"]
-fn released_data_directories_and_backups_open() {
+#[ignore = "long"]
+fn full_released_data_directories_and_backups_open() {
     passes("compatibility/released/check.py", &[reckon()]);
 }
 

@@ -52,8 +52,8 @@ fn full_real_projects_pod_templates_start() {
 }
 
 #[test]
-#[ignore = "system"]
-fn older_pods_keep_their_dns_after_a_move_to_another_server() {
+#[ignore = "long"]
+fn full_older_pods_keep_their_dns_after_a_move_to_another_server() {
     passes("ecosystem/cluster-dns", &[reckon()]);
 }
 

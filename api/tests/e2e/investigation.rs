@@ -10,14 +10,14 @@ fn eleven_questions_have_an_answer_in_one_command() {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_auditor_gets_true_evidence() {
+#[ignore = "long"]
+fn full_an_auditor_gets_true_evidence() {
     passes("investigation/evidence.py", &[reckon()]);
 }
 
 #[test]
-#[ignore = "system"]
-fn a_mirror_answers_only_for_the_time_since_it_began() {
+#[ignore = "long"]
+fn full_a_mirror_answers_only_for_the_time_since_it_began() {
     if ["kube-apiserver", "etcd"]
         .map(prerequisites::program)
         .iter()
@@ -79,8 +79,8 @@ fn full_a_plan_and_the_gate_are_timed_beside_unrelated_workloads() {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_untested_repair_needs_evidence() {
+#[ignore = "long"]
+fn full_an_untested_repair_needs_evidence() {
     passes("investigation/suspects", &[reckon()]);
 }
 
@@ -118,14 +118,14 @@ fn full_a_hundred_random_plans_come_true() {
 }
 
 #[test]
-#[ignore = "system"]
-fn why_follows_faults_into_add_ons() {
+#[ignore = "long"]
+fn full_why_follows_faults_into_add_ons() {
     passes("investigation/add-ons", &[reckon()]);
 }
 
 #[test]
-#[ignore = "system"]
-fn programs_can_apply_follow_and_investigate() {
+#[ignore = "long"]
+fn full_programs_can_apply_follow_and_investigate() {
     if let Some(python) = prerequisites::program("python-mcp") {
         passes("investigation/automation", &[reckon(), &python]);
     }

@@ -23,8 +23,8 @@ const STILL: Duration = Duration::from_secs(12);
 const GAP_MAX: Duration = Duration::from_secs(6);
 
 #[test]
-#[ignore = "system"]
-fn it_is_rebuilt_from_a_snapshot() {
+#[ignore = "long"]
+fn full_it_is_rebuilt_from_a_snapshot() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 3,

@@ -23,17 +23,17 @@ macro_rules! scenarios {
 
 scenarios! {
     a_time_means_the_same_in_every_zone: "19-restore-time-zones.sh" with simulated_nodes;
-    the_printed_commands_bring_back_a_held_workload: "restore-waits-for-a-pod.sh" with simulated_nodes;
+    full_the_printed_commands_bring_back_a_held_workload: "restore-waits-for-a-pod.sh" with simulated_nodes;
     a_restore_can_be_taken_back: "undo-a-restore.sh" with simulated_nodes;
     a_restored_release_names_its_cluster_scoped_objects: "31-restore-uninstalled-release.sh" with simulated_nodes, needs "helm";
     an_undo_takes_back_a_whole_helm_operation: "undo-a-release.sh" with simulated_nodes, needs "helm";
 
-    the_wait_lasts_until_a_job_with_the_change_ends: "undo-waits-for-a-job.sh" with simulated_nodes;
+    full_the_wait_lasts_until_a_job_with_the_change_ends: "undo-waits-for-a-job.sh" with simulated_nodes;
     the_wait_fails_if_the_change_is_applied_again: "undo-applied-again.sh" with simulated_nodes;
     the_wait_fails_if_the_object_is_deleted_again: "undo-deleted-again.sh" with simulated_nodes;
-    the_wait_fails_for_a_stopped_workload: "undo-after-a-stop.sh" with simulated_nodes;
+    full_the_wait_fails_for_a_stopped_workload: "undo-after-a-stop.sh" with simulated_nodes;
     the_wait_finds_a_stale_pod_behind_many_edits: "undo-after-many-edits.sh" with simulated_nodes;
-    a_surge_pod_without_room_is_no_harm: "undo-on-a-full-cluster.sh" with simulated_nodes;
+    full_a_surge_pod_without_room_is_no_harm: "undo-on-a-full-cluster.sh" with simulated_nodes;
     new_pods_without_room_are_no_harm: "undo-scaled-to-zero.sh" with simulated_nodes;
     an_undo_spares_the_ready_pods_of_a_sick_workload: "undo-sick-worker.sh" with simulated_nodes;
     an_undo_leaves_the_records_of_an_earlier_helm_operation: "undo-earlier-helm-operation.sh" with simulated_nodes, needs "helm";
@@ -42,7 +42,7 @@ scenarios! {
     a_part_of_an_uninstall_is_no_success: "helm-uninstalled-controller.sh" with simulated_nodes, needs "helm";
     why_advises_the_undo_of_a_whole_upgrade: "helm-bad-upgrade.sh" with simulated_nodes, needs "helm";
     the_row_of_an_upgrade_has_the_argument_that_undoes_it: "helm-row-of-history.sh" with simulated_nodes, needs "helm";
-    a_member_can_run_the_advice_for_an_upgrade: "helm-as-a-member.sh" with simulated_nodes, needs "helm";
+    full_a_member_can_run_the_advice_for_an_upgrade: "helm-as-a-member.sh" with simulated_nodes, needs "helm";
 
     history_names_the_holder_of_an_issued_certificate: "certificate-in-history.sh" with simulated_nodes;
     history_shows_the_part_of_a_value_that_changed: "history-shows-the-change.sh" with simulated_nodes;
@@ -63,7 +63,7 @@ scenarios! {
     a_viewer_gets_no_deleted_password: "past-passwords.sh" with simulated_nodes;
     no_format_prints_a_secret_unasked: "secrets-in-json.sh" with simulated_nodes;
     a_reused_namespace_hides_its_predecessors_history: "reused-namespace.sh" with limited_memory;
-    no_route_or_flag_reaches_a_namespaces_predecessor: "marked-predecessor.sh" with simulated_nodes;
+    full_no_route_or_flag_reaches_a_namespaces_predecessor: "marked-predecessor.sh" with simulated_nodes;
     full_a_large_template_gets_its_pods: "large-template.sh" with limited_memory;
 
     recovered_objects_keep_their_uids_and_tokens: "32-recover-identity.sh" with simulated_nodes;

@@ -140,8 +140,8 @@ fn full_late_pruning_works_at_the_floor_and_after_a_restart_there() {
 }
 
 #[test]
-#[ignore = "system"]
-fn a_server_at_the_floor_serves_reads_and_prunes() {
+#[ignore = "long"]
+fn full_a_server_at_the_floor_serves_reads_and_prunes() {
     let mut small = start(1, 128);
     let written = fill_to_reserve(&small);
     fill_to_floor(&small);

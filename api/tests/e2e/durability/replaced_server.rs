@@ -6,8 +6,8 @@ const RESTORE_KEYS: &str =
     "reckon backup restore-keys --backup $URL --recovery-key-file recovery.key";
 
 #[test]
-#[ignore = "system"]
-fn the_ca_outlives_the_server_that_created_it() {
+#[ignore = "long"]
+fn full_the_ca_outlives_the_server_that_created_it() {
     let lab = Lab::new(3, ARCHIVE).form(1);
     lab.write(1, "before", 3);
     let before = lab.proved(1);

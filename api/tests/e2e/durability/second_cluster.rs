@@ -184,8 +184,8 @@ fn full_a_drill_changes_nothing_and_an_undeclared_one_demands_a_choice() {
 
 /// The manual of 0.3 says to rehearse at other addresses, and without the archive.
 #[test]
-#[ignore = "system"]
-fn a_drill_only_warns_until_it_takes_an_agent() {
+#[ignore = "long"]
+fn full_a_drill_only_warns_until_it_takes_an_agent() {
     let lab = Lab::new(2, "").form(1);
     lab.write(1, "app", 1);
     lab.sh("sleep 3; reckon backup create --to $URL; reckon recover $BACKUP --data-dir s2/data");

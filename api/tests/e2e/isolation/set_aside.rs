@@ -18,8 +18,8 @@ fn wait_for(expected: &str, look: impl Fn() -> String) {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_object_that_keeps_killing_leaders_or_its_agent_is_set_aside() {
+#[ignore = "long"]
+fn full_an_object_that_keeps_killing_leaders_or_its_agent_is_set_aside() {
     let faults = tempfile::tempdir().unwrap();
     let abort_in = |work: &str| fs::write(faults.path().join("abort"), work).unwrap();
     let mut cluster = Cluster::prepare(Options {

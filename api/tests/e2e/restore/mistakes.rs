@@ -259,8 +259,8 @@ fn programs_snapshots_and_tokens() {
 }
 
 #[test]
-#[ignore = "system"]
-fn ten_reports() {
+#[ignore = "long"]
+fn full_ten_reports() {
     let mut shell = Shell(one_node());
     shell.provide_scripts();
     for name in [
@@ -296,8 +296,8 @@ fn undo_updates(names: &[&str]) {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_undone_update_leaves_no_pod_behind() {
+#[ignore = "long"]
+fn full_an_undone_update_leaves_no_pod_behind() {
     undo_updates(&[
         "bad-image",
         "bad-setting",
